@@ -181,6 +181,12 @@ void doctor_add_finding(struct doctor *d, enum check check, enum result result, 
  * doctor_advise() may replace the remedy. */
 void doctor_report_error(struct doctor *d, enum check check, const struct error *why);
 
+#define IS_LOADING  "is loading its data"
+#define NOT_IN_SYNC "is not in sync with its primary"
+
+/* Warns that `who` is in a `state` that ends by itself, such as IS_LOADING. */
+void doctor_warn_not_ready(struct doctor *d, enum check check, const char *who, const char *state);
+
 /* Attributes the error `why`, which occurred during `check`, to the check that covers its cause,
  * such as `memory` for a full server. If there is such a check, reports the error there once, adds
  * `result` and `finding` to `check`, and returns true. Otherwise adds nothing and returns false. */
@@ -254,7 +260,8 @@ bool doctor_connect_and_ping(struct doctor *d);
 bool doctor_report_server_reachable(struct doctor *d);
 
 /* These return false, with a finding, if d->server is not the server that the Sentinels or the
- * cluster announced at its address. */
+ * cluster announced at its address. The last one also warns of a replica that is loading, is not in
+ * sync or is a primary, and returns false if that state hides whether it is the right replica. */
 bool doctor_is_expected_primary(struct doctor *d, const struct sentinel *sentinel);
 bool doctor_is_expected_node(struct doctor *d, const struct endpoint *announced);
 bool doctor_is_expected_replica(struct doctor *d, const struct standby *standby);

@@ -87,6 +87,12 @@ void doctor_advise(struct doctor *d, const char *reason, const char *format, ...
     va_end(args);
 }
 
+void doctor_warn_not_ready(struct doctor *d, enum check check, const char *who, const char *state) {
+    doctor_add_finding(d, check, RESULT_WARN, "%s %s", who, state);
+    doctor_advise(d, "that is normal just after a start or a failover",
+                  "run vlock doctor again later. If the warning stays, read that server's log");
+}
+
 void doctor_suggest_map_address_option(struct doctor *d) {
     struct error remedy;
 

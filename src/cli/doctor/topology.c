@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "cli/doctor/doctor.h"
+#include "cli/doctor/info.h"
 #include "cli/doctor/sync_conn.h"
 #include "lock/lock_poll.h"
 
@@ -29,6 +29,19 @@ static const char *why_unusable_as_cluster_entry(struct doctor *d) {
     return empty ? "knows no node that has a slot" : NULL;
 }
 
+/* Forgets the INFO of a loading node, because the connection moves on to another address. */
+static bool is_loading(struct doctor *d) {
+    bool loading;
+
+    info_load(d);
+    loading = info_is_loading(d);
+    if (loading) {
+        free(d->server->info);
+        d->server->info = NULL;
+    }
+    return loading;
+}
+
 static void select_cluster_entry_node(struct doctor *d, const struct endpoint *seed) {
     doctor_reset_server_state(d, seed);
     address_of_server(d->url, seed, TRUST_SERVER_OR_URL, &d->server->address);
@@ -40,9 +53,9 @@ static bool is_skipped_by_store(enum outcome outcome, const struct error *why) {
     return outcome != STOPPED && (why->status == EXIT_UNREACHABLE || why->status == EXIT_REFUSED);
 }
 
-/* Returns DONE if the host `seed` knows the cluster, and LOST if it answers but does not. Tries
- * each address of the host's name, and reports each address that vlock has to skip: a refusal as an
- * error, and any other cause as a warning. */
+/* Returns DONE if the host `seed` knows the cluster, and LOST if it answers but does not, or is
+ * loading. Tries each address of the host's name, and reports each address that vlock has to skip:
+ * a refusal as an error, and any other cause as a warning. */
 static enum outcome try_cluster_entry_node(struct doctor *d, const struct endpoint *seed,
                                            struct error *why) {
     int64_t since_ms = clock_now_ms();
@@ -56,6 +69,11 @@ static enum outcome try_cluster_entry_node(struct doctor *d, const struct endpoi
         if (outcome == DONE && (reason = why_unusable_as_cluster_entry(d)))
             outcome =
                 error_set(why, LOST, EXIT_UNREACHABLE, "%s %s", d->server->address.display, reason);
+        if (outcome == DONE && is_loading(d)) {
+            outcome = error_set(why, LOST, EXIT_UNREACHABLE, IS_LOADING);
+            doctor_warn_not_ready(d, CHECK_CLUSTER, d->server->address.display, IS_LOADING);
+            continue;
+        }
         if (outcome == DONE || !is_skipped_by_store(outcome, why))
             return outcome;
         if (why->status == EXIT_REFUSED) {

@@ -1,0 +1,249 @@
+#!/usr/bin/env bats
+# vlock doctor just after a restart or a failover: it names a server that is loading, is syncing or is changing its
+# role, and blames neither its address nor the cluster.
+# shellcheck disable=SC2016 # eval expands the variables
+
+load ../lib/helpers
+load ../lib/doctor
+
+# launch PORT [ARG...]: starts a server that the rig has killed, with further settings. Sets LAUNCHED to its PID.
+launch() {
+    background "$SERVER_KIND-server" "$RIG/$1/conf" "${@:2}"
+    LAUNCHED=$!
+    until_true 30 rig on "$1" hello 2 >/dev/null 2>&1
+}
+
+# save_large_snapshot PORT: gives that server a snapshot whose every key is an occasion to answer clients while loading.
+save_large_snapshot() {
+    rig on "$1" config set rdbcompression no
+    rig on "$1" debug populate 20000 filler 1024
+    rig on "$1" save
+}
+
+# launch_loading PORT: starts the server, which loads that snapshot until finish_loading, for at most ten minutes.
+launch_loading() {
+    launch "$1" --appendonly no --key-load-delay 30000 --loading-process-events-interval-bytes 1024
+    info_has "$1" loading:1
+}
+finish_loading() { rig on "$1" config set key-load-delay 0; }
+
+restart_loading() {
+    save_large_snapshot "$1"
+    rig kill "$1"
+    launch_loading "$1"
+}
+
+# restart_syncing PORT: restarts a replica, whose full sync then waits for finish_syncing.
+restart_syncing() {
+    rig on "$PORT" config set repl-diskless-sync yes repl-diskless-sync-delay 3600
+    rig kill "$1"
+    rig revive "$1"
+    until_true 30 info_has "$PORT" "port=$1,state=wait_bgsave"
+}
+finish_syncing() { rig on "$PORT" config set repl-diskless-sync-delay 0; }
+
+info_has() { [[ $(rig on "$1" info) == *"$2"* ]]; }
+info_value() { rig on "$1" info | tr -d '\r' | sed -n "s/^$2://p"; }
+
+# sentinels_list PORT RUN_ID: every Sentinel lists that replica as up, with this run id.
+sentinels_list() {
+    local sentinel
+    for sentinel in $(rig sentinels); do
+        [[ $(rig on "$sentinel" sentinel replicas "$SERVICE" | tr '\n' ' ') == *" port $1 runid ${2:+$2 }"?( )'flags slave '* ]] || return
+    done
+}
+
+# await_listed PORT REPLICA: waits until the node at PORT lists that replica, which needs a write to replicate.
+await_listed() {
+    rig cli set "$(rig name-on "$PORT" written)" x
+    until_true 60 lists_replica "$@"
+}
+lists_replica() { rig on "$1" cluster slots | grep -qx "$2"; }
+
+# warned_only CHECK TEXT: doctor has no error, has this warning with the advice to wait, and names no false cause.
+warned_only() {
+    [ "$status" -eq 1 ]
+    found "$1" warn "$2 that is normal just after a start or a failover run vlock doctor again later"
+    hides 'another server' --map-address 'cluster is down' 'allow the user'
+}
+
+passes_later() { until_true 60 eval 'examine && [ "$status" -eq 0 ]'; }
+
+# --- loading ---------------------------------------------------------------------------------
+
+# Redis 7.0 refuses CLUSTER INFO and CLUSTER SLOTS while it is loading, and Valkey 8 answers them.
+@test "cluster: a replica that is loading gets a warning, also as the first host of the URL" {
+    for server in "${VLOCK_TEST_SERVER:-valkey}" redis; do
+        VLOCK_TEST_SERVER=$server fit cluster --shards 1 --replicas 2
+        read -r replica other < <(rig replicas | sort -n | xargs)
+        await_listed "$other" "$replica"
+        restart_loading "$replica"
+        VLOCK_URL=$(rig cluster-url "$other") examine
+        warned_only replicas "the replica 127.0.0.1:$replica is loading its data"
+        VLOCK_URL=$(rig cluster-url "$replica" "$other")
+        examine
+        warned_only cluster "(node 127.0.0.1:$replica) is loading its data"
+        found cluster ok 'the state is ok'
+        found lock ok
+        unchecked
+        finish_loading "$replica"
+        passes_later
+        stop_rig
+    done
+}
+
+@test "cluster: an old primary that is loading is not asked for the slots, and is an error only as the URL's only host" {
+    fit cluster --shards 1 --replicas 2
+    old=$PORT
+    save_large_snapshot "$old"
+    new=$(rig replicas | head -n 1)
+    rig kill "$old"
+    rig promote "$new"
+    until_true 60 info_has "$new" state=online
+    launch_loading "$old"
+    VLOCK_URL=valkey+cluster://127.0.0.1:$old,localhost:$new # vlock sorts the hosts
+    examine
+    warned_only cluster "(node 127.0.0.1:$old) is loading its data"
+    findings_name_servers role ok "$new"
+    for url in "$(rig cluster-url "$old")" "$(rig plain-url "$old")"; do
+        gives 69 run -n -u "$url" "$K" -- true
+        examine -u "$url"
+        [ "$status" -eq 69 ]
+        found server fail 'still loading'
+        hides 'cluster is down' 'allow the user'
+    done
+}
+
+@test "cluster: a cluster that is down gives 69, although the first host of the URL is loading" {
+    fit cluster --shards 2
+    replica=$(rig replicas)
+    other=$(rig primaries | grep -vx "$PORT")
+    restart_loading "$replica"
+    rig on "$other" cluster delslots 16383
+    until_true 30 eval 'rig on "$other" cluster info | grep cluster_state:fail'
+    examine_for reach -u "valkey+cluster://127.0.0.1:$replica,localhost:$other"
+    [ "$status" -eq 69 ]
+    found cluster warn 'is loading its data'
+    found cluster fail 'the cluster is down'
+}
+
+@test "sentinel: a replica that is loading gets a warning, before and after the Sentinels know its new run id" {
+    fit sentinel
+    replica=$(rig replicas | head -n 1)
+    restart_loading "$replica"
+    for _ in before after; do
+        examine
+        warned_only replicas "the replica 127.0.0.1:$replica is loading its data"
+        until_true 30 sentinels_list "$replica" "$(info_value "$replica" run_id)"
+    done
+    finish_loading "$replica"
+    passes_later
+}
+
+# --- syncing ---------------------------------------------------------------------------------
+
+@test "sentinel: a replica in a full sync gets a warning, before and after the Sentinels know its new run id" {
+    fit sentinel
+    replica=$(rig replicas | head -n 1)
+    restart_syncing "$replica"
+    for _ in before after; do
+        examine
+        warned_only replicas "the replica 127.0.0.1:$replica is not in sync with its primary"
+        until_true 30 sentinels_list "$replica" "$(info_value "$replica" run_id)"
+    done
+    finish_syncing
+    passes_later
+}
+
+@test "cluster: a replica in a full sync gets a warning although the cluster does not list it, and a backup gets none" {
+    fit cluster --shards 1 --replicas 2
+    replica=$(rig replicas | head -n 1)
+    restart_syncing "$replica"
+    until_true 60 not lists_replica "$PORT" "$replica"
+    examine
+    warned_only replicas 'a connected replica is not in sync with its primary'
+    finish_syncing
+    passes_later
+
+    rig on "$PORT" config set repl-diskless-sync-delay 3600
+    background "$SERVER_KIND-cli" -s "$SOCK" --rdb backup
+    until_true 30 info_has "$PORT" state=wait_bgsave
+    examine
+    fits '' 0
+}
+
+# --- a primary that is listed as a replica ---------------------------------------------------
+
+# The Sentinels cannot turn a server into a replica while it has these settings.
+STAYS_PRIMARY=(--rename-command slaveof held-slaveof --rename-command replicaof held-replicaof)
+
+@test "sentinel: the old primary gets a warning after its return, until it is a replica" {
+    fit sentinel
+    old=$PORT
+    new=$(rig failover kill)
+    until_true 60 info_has "$new" state=online
+    launch "$old" "${STAYS_PRIMARY[@]}"
+    until_true 30 sentinels_list "$old" "$(info_value "$old" run_id)"
+    examine
+    warned_only replicas "the replica 127.0.0.1:$old is a primary at the moment"
+    rig on "$old" held-replicaof 127.0.0.1 "$new"
+    passes_later
+}
+
+# examine_after_start PORT: restarts that server and runs doctor. Fails if the server no longer counts as just started.
+examine_after_start() {
+    [ -z "${LAUNCHED-}" ] || { kill -KILL "$LAUNCHED" && wait "$LAUNCHED"; } || :
+    launch "$1" || exit
+    until_true 30 sentinels_list "$1" '' || exit
+    examine || exit
+    [ "$("$SERVER_KIND-cli" -p "$1" info | tr -d '\r' | sed -n 's/^uptime_in_seconds://p')" -le 12 ]
+}
+
+@test "sentinel: the old primary also gets that warning before the Sentinels have its run id" {
+    fit sentinel
+    old=$PORT
+    new=$(rig failover kill)
+    until_true 60 info_has "$new" state=online
+    sed -i '/^user rig /s/$/ -info/' "$RIG/$old/conf" # the Sentinels' user
+    until_true 60 examine_after_start "$old"
+    warned_only replicas "the replica 127.0.0.1:$old is a primary at the moment"
+}
+
+@test "cluster: a promoted replica gets a warning while the host of the URL has not heard of that" {
+    fit cluster --shards 1 --replicas 2
+    read -r promoted other < <(rig replicas | xargs)
+    await_listed "$PORT" "$promoted"
+    # The replica sends no PING without its cron, and the others drop each PONG, which is type 1.
+    rig on "$promoted" debug pause-cron 1
+    for port in "$PORT" "$other"; do rig on "$port" debug drop-cluster-packet-filter 1; done
+    rig on "$promoted" cluster failover takeover
+    examine
+    warned_only replicas "the replica 127.0.0.1:$promoted is a primary at the moment"
+}
+
+# --- addresses that are really wrong ---------------------------------------------------------
+
+@test "sentinel: a primary that has just started at a replica's address is another server, and so is its replica" {
+    fit sentinel
+    replica=$(rig replicas | head -n 1)
+    until_true 30 sentinels_list "$replica" "$(info_value "$replica" run_id)"
+    start_server "$SERVER_KIND" --repl-diskless-sync-delay 0
+    stranger=$PORT
+    start_server "$SERVER_KIND" --replicaof 127.0.0.1 "$stranger"
+    until_true 30 eval '"$SERVER_KIND-cli" -p "$PORT" info | grep master_link_status:up'
+    for port in "$stranger" "$PORT"; do
+        examine --map-address "127.0.0.1:$replica=127.0.0.1:$port"
+        fits replicas 1
+        found replicas warn 'another server than the one that is announced'
+    done
+}
+
+@test "cluster: a node that is loading at another replica's address is another server" {
+    [ "${VLOCK_TEST_SERVER:-valkey}" = valkey ] || skip 'Redis 7.0 does not give its node id while it is loading'
+    fit cluster --shards 1 --replicas 2
+    read -r replica other < <(rig replicas | xargs)
+    await_listed "$PORT" "$other"
+    restart_loading "$replica"
+    examine --map-address "127.0.0.1:$other=127.0.0.1:$replica"
+    found replicas warn "(mapped to 127.0.0.1:$replica) is another server than the one that is announced"
+}
