@@ -21,7 +21,7 @@ each_guard() {
         "$1"
     done
 }
-warned() { says "$K: held by" 'never expires' 'choose another NAME'; }
+warned() { says "$K: held by" 'never expires' "if the key is an application's data, and not a lock, choose another NAME"; }
 silent() { not grep -v ': waiting' <<<"${stderr:-: waiting}"; }
 
 @test "-E 0 warns of a key without expiry that is not vlock's, whatever its value" {
@@ -33,6 +33,13 @@ silent() { not grep -v ': waiting' <<<"${stderr:-: waiting}"; }
     jq -e '.level == "note" and (.message | contains("never expires"))' <<<"$stderr"
     gives 75 -q run -n "$K" -- true # the status tells
     [ -z "$stderr" ]
+}
+
+@test "behind a Python lock without a timeout, -E 0 warns, and advises nothing that ends the exclusion" {
+    python -c 'import redis, sys; assert redis.Redis(unix_socket_path=sys.argv[1]).lock(sys.argv[2]).acquire()' "$SOCK" "$K"
+    gives 0 run -n -E 0 "$K" -- true
+    warned
+    hides --prefix timeout
 }
 
 @test "-E 0 is silent about a foreign lock that expires, and about every lock of vlock" {
