@@ -15,8 +15,11 @@ setup_file() {
 
 SLEEPS='echo $$ >pid; exec sleep 600'
 
-# warning_for SIGNAL: prints a pattern for the whole warning.
-warning_for() { echo "vlock: $K: the command was killed by signal $(kill -l "$1") (*)"; }
+# warning_for SIGNAL: prints a pattern for the whole warning. The C libraries differ in most names of signals.
+warning_for() {
+    local -A names=([KILL]=Killed [SEGV]='Segmentation fault' [ABRT]=Aborted)
+    echo "vlock: $K: the command was killed by signal $(kill -l "$1") (${names[$1]-*})"
+}
 
 # warned_of SIGNAL: the last command has printed that warning, and nothing else.
 warned_of() {
@@ -62,6 +65,14 @@ start_job() {
 @test "with --json, the warning is an object" {
     gives 139 run --json "$K" -- sh -c 'kill -SEGV $$'
     jq -e '.message | contains("signal 11")' <<<"$stderr"
+}
+
+@test "a command that dies by itself of the signal of --signal gets the warning" {
+    for signal in ABRT QUIT USR1; do
+        observe env --default-signal "$VLOCK_BIN" run -q --max-runtime 1h --signal $signal "$K" -- sh -c "kill -$signal \$\$"
+        [ "$status" -eq $((128 + $(kill -l $signal))) ]
+        warned_of $signal
+    done
 }
 
 @test "a step, a script and a run inside another run each print the warning once" {
