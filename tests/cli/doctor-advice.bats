@@ -410,16 +410,17 @@ serve_with_data() {
     not found replicas warn 'know no replica'
 }
 
-@test "Sentinels that know only a dead replica are warned of, until they know the connected one" {
+@test "Sentinels that know only dead replicas are warned of, until they know the connected one" {
     serve primary 'appendonly yes' 'min-replicas-to-write 1' 'min-replicas-max-lag 600'
     serve replica "replicaof 127.0.0.1 $(<primary/port)" 'replica-announce-ip localhost'
     until_true 30 shows primary state=online
     configure dead
+    configure dead2
     serve sentinel "sentinel monitor locks 127.0.0.1 $(<primary/port) 2" 'sentinel down-after-milliseconds locks 3000' \
-        "sentinel known-replica locks 127.0.0.1 $(<dead/port)"
+        "sentinel known-replica locks 127.0.0.1 $(<dead/port)" "sentinel known-replica locks 127.0.0.1 $(<dead2/port)"
     VLOCK_URL=valkey+sentinel://127.0.0.1:$(<sentinel/port)/locks
     export VLOCK_URL
-    until_true 30 eval 'on sentinel sentinel replicas locks | grep s_down'
+    until_true 30 eval 'on sentinel sentinel replicas locks | grep -c ^s_down | grep -x 2'
     examine
     found replicas warn 'the Sentinels know no replica that is up'
     not found replicas ok
