@@ -53,9 +53,15 @@ with_hand_off() {
 @test "an exclusive lock has its full TTL after a hand-off" {
     with_hand_off exclusive_lock
 }
+
+# Such a waiter confirms its claim with acquire.lua instead of confirm.lua.
+@test "the lock of acquire --latest has its full TTL after a hand-off" {
+    if on_quorum; then skip 'a quorum has no --latest'; fi
+    with_hand_off exclusive_lock --latest
+}
 exclusive_lock() {
     take -t 1h "$K"
-    queue_acquire W "$K"
+    queue_acquire W "$@" "$K"
     gives 0 release --token "$TOKEN" "$K"
     goes 0 W
     has_full_leases "$K" 1
