@@ -23,7 +23,7 @@ save_large_snapshot() {
 # launch_loading PORT: starts the server, which loads that snapshot until finish_loading, for at most ten minutes.
 launch_loading() {
     launch "$1" --appendonly no --key-load-delay 30000 --loading-process-events-interval-bytes 1024
-    info_has "$1" loading:1
+    until_true 30 info_has "$1" $'\nloading:1'
 }
 finish_loading() { rig on "$1" config set key-load-delay 0; }
 
@@ -101,8 +101,7 @@ passes_later() { until_true 60 eval 'examine && [ "$status" -eq 0 ]'; }
     rig promote "$new"
     until_true 60 info_has "$new" state=online
     launch_loading "$old"
-    VLOCK_URL=valkey+cluster://127.0.0.1:$old,localhost:$new # vlock sorts the hosts
-    examine
+    examine -u "valkey+cluster://127.0.0.1:$old,localhost:$new" # vlock sorts the hosts
     warned_only cluster "(node 127.0.0.1:$old) is loading its data"
     findings_name_servers role ok "$new"
     for url in "$(rig cluster-url "$old")" "$(rig plain-url "$old")"; do
@@ -111,6 +110,23 @@ passes_later() { until_true 60 eval 'examine && [ "$status" -eq 0 ]'; }
         [ "$status" -eq 69 ]
         found server fail 'still loading'
         hides 'cluster is down' 'allow the user'
+    done
+}
+
+@test "cluster: the URL's only host gets a warning while it loads a full sync, whatever the user may ask it" {
+    fit cluster --shards 1 --replicas 2
+    replica=$(rig replicas | head -n 1)
+    save_large_snapshot "$PORT"
+    restart_syncing "$replica"
+    until_true 30 eval 'rig on "$replica" cluster info | grep cluster_state:ok'
+    rig on "$replica" config set key-load-delay 30000 loading-process-events-interval-bytes 1024
+    finish_syncing
+    until_true 30 info_has "$replica" $'\nloading:1'
+    for rule in + -; do
+        rig each acl setuser default "${rule}cluster|info"
+        examine -u "$(rig cluster-url "$replica")"
+        warned_only cluster 'is loading its data'
+        found lock ok
     done
 }
 

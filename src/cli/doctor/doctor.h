@@ -311,6 +311,7 @@ bool doctor_check_quorum(struct doctor *d);
 void doctor_check_members_for_missing_locks(struct doctor *d);
 
 void doctor_check_server(struct doctor *d);
+void doctor_check_dataset_loading(struct doctor *d); /* an error if d->server is loading */
 /* Checks the migrating slots, the replicas and the failover time of the cluster primary
  * d->server. */
 void doctor_check_shard_of_current_primary(struct doctor *d);

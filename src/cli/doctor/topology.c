@@ -29,7 +29,8 @@ static const char *why_unusable_as_cluster_entry(struct doctor *d) {
     return empty ? "knows no node that has a slot" : NULL;
 }
 
-/* Forgets the INFO of a loading node, because the connection moves on to another address. */
+/* A node that is loading may have the slot map from before a failover. Forgets the INFO of such a
+ * node, because the connection moves on to another address. */
 static bool is_loading(struct doctor *d) {
     bool loading;
 
