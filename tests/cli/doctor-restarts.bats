@@ -78,10 +78,9 @@ passes_later() { until_true 60 eval 'examine && [ "$status" -eq 0 ]'; }
         read -r replica other < <(rig replicas | sort -n | xargs)
         await_listed "$other" "$replica"
         restart_loading "$replica"
-        VLOCK_URL=$(rig cluster-url "$other") examine
+        examine -u "$(rig cluster-url "$other")"
         warned_only replicas "the replica 127.0.0.1:$replica is loading its data"
-        VLOCK_URL=$(rig cluster-url "$replica" "$other")
-        examine
+        examine -u "$(rig cluster-url "$replica" "$other")"
         warned_only cluster "(node 127.0.0.1:$replica) is loading its data"
         found cluster ok 'the state is ok'
         found lock ok
@@ -252,6 +251,22 @@ examine_after_start() {
         fits replicas 1
         found replicas warn 'another server than the one that is announced'
     done
+}
+
+@test "sentinel: without the list of replicas, doctor tells a full sync from the replica of a dead stranger" {
+    fit sentinel
+    replica=$(rig replicas | head -n 1)
+    for port in $(rig sentinels); do rig on "$port" acl setuser default '-sentinel|replicas'; done
+    restart_syncing "$replica"
+    examine
+    warned_only replicas "the replica 127.0.0.1:$replica is not in sync with its primary"
+    finish_syncing
+    passes_later
+    local dead
+    claim_port dead "$PWD"
+    start_server "$SERVER_KIND" --replicaof 127.0.0.1 "$dead"
+    examine --map-address "127.0.0.1:$replica=127.0.0.1:$PORT"
+    found replicas warn 'another server than the one that is announced'
 }
 
 @test "cluster: a node that is loading at another replica's address is another server" {

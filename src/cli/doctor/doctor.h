@@ -93,6 +93,7 @@ struct checked_server {
     bool knows_replicas;
     unsigned replicas;     /* number of replicas, including those that are down */
     unsigned max_replicas; /* the highest number of replicas in any shard */
+    bool sends_full_sync;  /* one of its replicas waits for its data, or receives it */
 };
 
 enum { ID_BYTES = 64 };

@@ -19,7 +19,7 @@ void doctor_close_server(struct checked_server *server) {
     server->conn = NULL;
     server->info = NULL;
     server->refused = server->replicas = server->max_replicas = 0;
-    server->knows_replicas = false;
+    server->knows_replicas = server->sends_full_sync = false;
 }
 
 void doctor_reset_server_state(struct doctor *d, const struct endpoint *endpoint) {
