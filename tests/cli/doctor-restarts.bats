@@ -112,7 +112,7 @@ passes_later() { until_true 60 eval 'examine && [ "$status" -eq 0 ]'; }
     done
 }
 
-@test "cluster: the URL's only host gets a warning while it loads a full sync, whatever the user may ask it" {
+@test "cluster: a replica that loads a full sync gets a warning, also as the URL's only host" {
     fit cluster --shards 1 --replicas 2
     replica=$(rig replicas | head -n 1)
     save_large_snapshot "$PORT"
@@ -121,6 +121,9 @@ passes_later() { until_true 60 eval 'examine && [ "$status" -eq 0 ]'; }
     rig on "$replica" config set key-load-delay 30000 loading-process-events-interval-bytes 1024
     finish_syncing
     until_true 30 info_has "$replica" $'\nloading:1'
+    until_true 60 not lists_replica "$PORT" "$replica"
+    examine
+    warned_only replicas "the replica 127.0.0.1:$replica is loading its data"
     for rule in + -; do
         rig each acl setuser default "${rule}cluster|info"
         examine -u "$(rig cluster-url "$replica")"
@@ -176,7 +179,11 @@ passes_later() { until_true 60 eval 'examine && [ "$status" -eq 0 ]'; }
     restart_syncing "$replica"
     until_true 60 not lists_replica "$PORT" "$replica"
     examine
+    warned_only replicas "the replica 127.0.0.1:$replica is not in sync with its primary"
+    rig each acl setuser default '-cluster|nodes'
+    examine
     warned_only replicas 'a connected replica is not in sync with its primary'
+    rig each acl setuser default '+cluster|nodes'
     finish_syncing
     passes_later
 

@@ -321,6 +321,13 @@ void doctor_check_replicas(struct doctor *d); /* checks the replicas of d->serve
 /* Copies the cluster node id of d->server. Returns false if CLUSTER NODES does not give it. */
 bool doctor_get_node_id(struct doctor *d, char id[ID_BYTES]);
 
+typedef void doctor_on_replica(struct doctor *d, const struct endpoint *announced, const char *id,
+                               bool hidden);
+
+/* Calls `found` for each replica that is up according to CLUSTER NODES on d->server. Unlike CLUSTER
+ * SLOTS, that also has those in a full sync. Finds none if the cluster announces host names. */
+void doctor_list_cluster_replicas(struct doctor *d, doctor_on_replica *found);
+
 /* Remembers a replica for doctor_check_promotable_replicas(), which runs last and has its own time
  * limit. */
 void doctor_add_promotable_replica(struct doctor *d, const struct endpoint *announced,
