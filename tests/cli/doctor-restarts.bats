@@ -13,7 +13,7 @@ launch() {
     until_true 30 rig on "$1" hello 2 >/dev/null 2>&1
 }
 
-# save_large_snapshot PORT: gives that server a snapshot whose every key is an occasion to answer clients while loading.
+# save_large_snapshot PORT: saves a snapshot with keys so large that a server can answer clients after loading each.
 save_large_snapshot() {
     rig on "$1" config set rdbcompression no
     rig on "$1" debug populate 20000 filler 1024
@@ -25,9 +25,14 @@ launch_loading() {
     launch "$1" --appendonly no --key-load-delay 30000 --loading-process-events-interval-bytes 1024
     until_true 30 info_has "$1" $'\nloading:1'
 }
-finish_loading() { rig on "$1" config set key-load-delay 0; }
+finish_loading() {
+    rig on "$1" config set key-load-delay 0
+    rig patience 25000
+}
 
+# restart_loading PORT: restarts that replica, which the others do not take for dead until finish_loading.
 restart_loading() {
+    rig patience 3600000
     save_large_snapshot "$1"
     rig kill "$1"
     launch_loading "$1"
@@ -182,7 +187,8 @@ passes_later() { until_true 60 eval 'examine && [ "$status" -eq 0 ]'; }
     warned_only replicas "the replica 127.0.0.1:$replica is not in sync with its primary"
     rig each acl setuser default '-cluster|nodes'
     examine
-    warned_only replicas 'a connected replica is not in sync with its primary'
+    fits replicas 1
+    found replicas warn 'a connected replica is not in sync with its primary'
     rig each acl setuser default '+cluster|nodes'
     finish_syncing
     passes_later
@@ -235,6 +241,7 @@ examine_after_start() {
     fit cluster --shards 1 --replicas 2
     read -r promoted other < <(rig replicas | xargs)
     await_listed "$PORT" "$promoted"
+    rig patience 3600000
     # The replica sends no PING without its cron, and the others drop each PONG, which is type 1.
     rig on "$promoted" debug pause-cron 1
     for port in "$PORT" "$other"; do rig on "$port" debug drop-cluster-packet-filter 1; done
