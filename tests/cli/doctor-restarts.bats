@@ -200,6 +200,20 @@ passes_later() { until_true 60 eval 'examine && [ "$status" -eq 0 ]'; }
     fits '' 0
 }
 
+@test "cluster: a replica is not tried at its IP address if the cluster announces host names" {
+    fit cluster --shards 1 --replicas 2 --conf 'cluster-announce-hostname localhost' --conf 'cluster-preferred-endpoint-type hostname'
+    replica=$(rig replicas | head -n 1)
+    restart_syncing "$replica"
+    until_true 60 not lists_replica "$PORT" "$replica"
+    examine --map-address "127.0.0.1:$replica=127.0.0.2" # the URL has the primary's IP address
+    warned_only replicas 'a connected replica is not in sync with its primary'
+    finish_syncing
+    await_listed "$PORT" "$replica"
+    passes_later
+    examine --map-address "127.0.0.1:$replica=127.0.0.2"
+    fits '' 0
+}
+
 # --- a primary that is listed as a replica ---------------------------------------------------
 
 # The Sentinels cannot turn a server into a replica while it has these settings.

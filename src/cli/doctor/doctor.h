@@ -158,6 +158,7 @@ struct doctor {
     bool missed_server;               /* a primary or a quorum member was not examined */
     struct endpoint *other_primaries; /* a cluster's primaries, except `lock_server` */
     unsigned other_count;
+    struct endpoint announced_lock_server; /* as a cluster names it; the host is empty if unknown */
     struct standby *standbys;
     unsigned standby_count;
     const struct endpoint *chosen_sentinel; /* a Sentinel that names `lock_server` */
@@ -324,8 +325,9 @@ bool doctor_get_node_id(struct doctor *d, char id[ID_BYTES]);
 typedef void doctor_on_replica(struct doctor *d, const struct endpoint *announced, const char *id,
                                bool hidden);
 
-/* Calls `found` for each replica that is up according to CLUSTER NODES on d->server. Unlike CLUSTER
- * SLOTS, that also has those in a full sync. Finds none if the cluster announces host names. */
+/* Calls `found` for each replica that is up according to CLUSTER NODES on d->lock_server. Unlike
+ * CLUSTER SLOTS, that also has those in a full sync. Finds none if the cluster announces host
+ * names. */
 void doctor_list_cluster_replicas(struct doctor *d, doctor_on_replica *found);
 
 /* Remembers a replica for doctor_check_promotable_replicas(), which runs last and has its own time
