@@ -30,9 +30,7 @@ enum outcome session_file_prepare(const struct session *s, struct task *task, co
                : DONE;
 }
 
-enum outcome session_file_publish(struct task *task, const char *token, uint64_t fence,
-                                  struct error *why) {
-    (void)token;
+enum outcome session_file_publish(struct task *task, uint64_t fence, struct error *why) {
     (void)why;
     return task->file && fence % 2 && now_ms % 2 ? PENDING : DONE;
 }
