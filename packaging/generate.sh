@@ -34,7 +34,7 @@ generate completions/vlock.bash "$vlock" completion bash
 generate completions/_vlock "$vlock" completion zsh
 generate completions/vlock.fish "$vlock" completion fish
 generate docs/reference.md sh packaging/reference.sh "$vlock"
-for page in docs/*.md; do
+for page in docs/*.md docs/contributing/*.md; do
     [ "$page" = docs/reference.md ] || generate "$page" sh packaging/contents.sh "$page"
 done
 

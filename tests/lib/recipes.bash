@@ -5,6 +5,9 @@ recipe() {
     sed -sn "/^## $1\$/,/^## /{/^\`\`\`console/,/^\`\`\`\$/d; /^\`\`\`/,/^\`\`\`\$/{/^\`\`\`/d; p}}" "$TESTS"/../docs/*.md | grep .
 }
 
+# documented_permissions: the commands that docs/server.md allows the user vlock, as in `+get`, one on each line
+documented_permissions() { recipe 'A user for vlock' | grep -o ' +[a-z|]*' | tr -d ' '; }
+
 # without_login [OPTION...] [FILE...]: runs sed to adapt a CI recipe to the suite's store, which has no TLS, user or
 # prefix. ../project/task-guides.bats tests the recipes with their credentials.
 without_login() {

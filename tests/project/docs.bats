@@ -8,7 +8,7 @@ links() { observe python3 "$TESTS/tools/links.py" "$1"; }
 
 # named REGEX: the texts in backquotes that match, from all pages
 named() {
-    grep -ohE "\`$1\`" "$TESTS"/../{README,CONTRIBUTING,SECURITY}.md "$TESTS"/../docs/*.md | tr -d '`' | sort -u
+    grep -ohE "\`$1\`" "$TESTS"/../{README,CONTRIBUTING,SECURITY}.md "$TESTS"/../docs/{,contributing/}*.md | tr -d '`' | sort -u
 }
 
 @test "no link is dead in the tree, and a link leads to each page and picture" {
@@ -31,7 +31,7 @@ named() {
         cmake -S "$TESTS/.." -B build "-DCMAKE_INSTALL_${pair%:*}"
         rm -rf usr
         cmake --install build --component Unspecified --prefix "$PWD/usr" >/dev/null
-        ls -d "usr/${pair#*:}"/{README.md,docs,examples,scripts}
+        ls -d "usr/${pair#*:}"/{README.md,docs,examples}
     done
     [ ! -e usr/data/doc ]
 }
@@ -61,7 +61,7 @@ TEXT
 }
 
 @test "the sections of man pages that the docs name exist" {
-    cat "$TESTS"/../README.md "$TESTS"/../docs/*.md | tr -s '\n ' ' ' |
+    cat "$TESTS"/../README.md "$TESTS"/../docs/{,contributing/}*.md | tr -s '\n ' ' ' |
         grep -oE '[A-Z][A-Z ]*[A-Z] in `man vlock[^` ]*' | sed -E 's/(.*) in `man (.*)/\2 \1/' | sort -u >sections
     [ "$(wc -l <sections)" -ge 12 ]
     while read -r page section; do
@@ -76,6 +76,6 @@ TEXT
 
 @test "the docs have a row for each folder of src and of tests" {
     cd "$TESTS/.."
-    for folder in src/*/; do grep -q "^| \`${folder%/}\` |" docs/architecture.md; done
-    for folder in tests/*/; do grep -q "^| [^|]*\`${folder%/}\`" docs/testing.md; done
+    for folder in src/*/; do grep -q "^| \`${folder%/}\` |" docs/contributing/architecture.md; done
+    for folder in tests/*/; do grep -q "^| [^|]*\`${folder%/}\`" docs/contributing/testing.md; done
 }

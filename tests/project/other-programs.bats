@@ -74,20 +74,11 @@ shares_lock_with() {
     stop_server
 }
 
-@test "Python refuses a CA without keyUsage, and accepts it when it was issued again as upgrading.md says" {
+@test "Python refuses a CA without keyUsage, which is why setup.md adds it" {
     make_guide_certificates 's/-addext keyUsage=[^ ]*//'
     start_guide_server
-    cp locks/ca.crt old.crt
     hold_in_python redis
     says CERTIFICATE_VERIFY_FAILED 'key usage'
-    recipe 'From 1.5.7 to 1.5.8' >reissue
-    observe sh -c "$(sed 's/CN=Lock/CN=Another/' reissue)"
-    [ "$status" -ne 0 ]
-    cmp locks/ca.crt old.crt
-    observe sh reissue
-    [ "$status/$output" = '0/server.crt: OK' ]
-    shares_lock_with redis
-    gives 0 run -n --cacert old.crt deploy -- true
     stop_server
 }
 

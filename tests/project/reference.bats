@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The guide to tokens, and the generated parts of docs/.
+# The transcript of two tokens, and the generated parts of docs/.
 # also on: valkey
 # bats file_tags=once
 
@@ -15,14 +15,14 @@ is_current() {
 }
 
 @test "the transcript of two locks is what vlock prints" {
-    transcript docs/commands.md 'Two locks in two variables' | replay
+    transcript docs/scripts.md 'Two locks in two variables' | replay
     for name in db cache; do is_free $name; done
 }
 
 # bats test_tags=same,quick
 @test "the reference and the guides' lists of contents are current" {
     is_current "$TESTS/../docs/reference.md" sh "$TESTS/../packaging/reference.sh" "$VLOCK_BIN"
-    for page in "$TESTS"/../docs/*.md; do
+    for page in "$TESTS"/../docs/{,contributing/}*.md; do
         [[ $page == */reference.md ]] || is_current "$page" sh "$TESTS/../packaging/contents.sh" "$page"
     done
 }
@@ -52,7 +52,7 @@ is_current() {
 @test "the reference explains a lease, and each guide that speaks of one links to that" {
     grep '^- \*\*lease:\*\* .*time to live' "$TESTS/../docs/reference.md"
     for page in "$TESTS"/../README.md "$TESTS"/../docs/*.md; do
-        [[ $page != */@(reference|architecture|testing).md ]] || continue
+        [[ $page != */reference.md ]] || continue
         first=$(grep -m1 -wE 'leases?' "$page") || continue
         [[ $first == *'reference.md#terms)'* ]] || { echo "$page: $first" && return 1; }
     done

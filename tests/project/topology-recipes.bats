@@ -14,8 +14,8 @@ code_block() {
         sed "s|/etc/vlock|$PWD|g" | grep .
 }
 
-# Maps nodeN.example and sentinelN.example to the test's servers. Creates the ACL user of vlock-protocol(7), plus
-# SCAN and DBSIZE, and disables the default user.
+# Maps nodeN.example and sentinelN.example to the test's servers. Creates the ACL user of docs/server.md, and
+# disables the default user.
 prepare_example_hosts() {
     local rule
     mkdir bin
@@ -31,9 +31,8 @@ SH
     chmod +x bin/valkey-cli
     export PATH=$PWD/bin:$PATH VLOCK_CONFIG=$PWD/vlock.conf
     (umask 077 && echo first-secret >password)
-    read -ra rule <<<"$(sed -n '/^ACL SETUSER vlock on/,/^\.Ed/{/^\.Ed/q; p}' \
-        "$TESTS/../man/vlock-protocol.7" | tr '\n' ' ')"
-    rig each "${rule[@]/PASSWORD/first-secret}" +scan +dbsize
+    mapfile -t rule < <(documented_permissions)
+    rig each acl setuser vlock on '>first-secret' resetchannels '~*' '&vlock:*' -@all "${rule[@]}"
     while read -r _ port; do rig on "$port" acl setuser default off; done <hosts
 }
 

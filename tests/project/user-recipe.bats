@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The ACL rules of the docs, of vlock-protocol(7) and of doctor's advice, on the oldest and the newest
+# The ACL rules of the docs and of doctor's advice, on the oldest and the newest
 # servers that the manual names. Those from conda-forge are left out where they were not installed.
 # bats file_tags=once
 
@@ -53,7 +53,7 @@ apply_doctors_remedy() {
 }
 
 check_server() {
-    local line rule
+    local line
     export VLOCK_URL=unix://$PWD/sock VLOCK_USER=vlock VLOCK_PASSWORD_FILE=password
     for line in "aclfile \"$PWD/users.acl\"" ''; do
         : >users.acl
@@ -68,14 +68,6 @@ check_server() {
     examine
     found acl ok 'may do all'
     [ "$({ run_section 'A cluster' && run_section 'Acknowledged replicas'; } | sort -u)" = OK ]
-
-    rule=$(sed -n '/^ACL SETUSER vlock on/,/^\.Ed/{/^\.Ed/q; p}' "$TESTS/../man/vlock-protocol.7" | tr '\n' ' ')
-    if admin_cli info server | grep -q ^redis_version:6; then # as the page says
-        rule="$(sed -E 's/resetchannels|&vlock:\*|\+(spublish|ssubscribe|pubsub\|shardnumsub)//g' <<<"$rule") +hello"
-    fi
-    read -ra rule <<<"${rule/PASSWORD/$(<password)}"
-    server_accepts "${rule[@]}"
-    gives 0 run job -- true
 
     server_accepts acl setuser vlock reset on ">$(<password)"
     apply_doctors_remedy acl
