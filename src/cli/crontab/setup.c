@@ -123,7 +123,7 @@ static enum outcome find_store(struct crontab_setup *setup, const struct job_set
                          "or write 'url = URL' into " CONFIG_OF_SYSTEM " on each host; VLOCK_URL "
                          "is not enough, because BusyBox's cron does not pass it on");
     if (settings_validate_value(OPT_URL, &url, why) != DONE ||
-        address_parse(url.value, &address, why) != DONE)
+        config_check_store(&url, why) != DONE || address_parse(url.value, &address, why) != DONE)
         return FAILED;
     outcome = settings_min_replicas(&job->options, &address, &(unsigned){0}, why);
     if (!url.file && url_may_have_password(job, &address))
