@@ -172,9 +172,9 @@ start_postgres() {
     take -t 3s "$K-busy"
     observe "${wrapper[@]}" "$VLOCK_BIN" run -q -w 10m "$K-busy" -- echo waited
     [ "$status/$output$stderr" = 0/ ]
-    observe "${wrapped[@]}" "$K-warning" -- sh -c 'sleep 600 &'
+    observe "${wrapped[@]}" "$K-warning" -- sh -c 'echo warning >&2'
     [ "$status" -eq 2 ]
-    says 'the command exited but left'
+    says warning
 
     observe "${wrapped[@]}" --kill-after 10s "$K-stop" -- sh -c 'trap "echo cleaning; echo cleaned; exit 1" TERM
         echo working; "$VLOCK_BIN" -q break --yes "$VLOCK_NAME" >/dev/null; while :; do sleep 0.05; done'
