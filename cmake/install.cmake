@@ -65,9 +65,6 @@ if(NOT VLOCK_INSTALL_NAME STREQUAL vlock)
     install_link(vlock.1 share/man/man1 "${CMAKE_INSTALL_FULL_MANDIR}/man1/${VLOCK_INSTALL_NAME}.1")
 endif()
 
-# For those who write another client: vlock-protocol(7) describes these.
-install(DIRECTORY src/store/valkey/scripts DESTINATION "${doc}")
-
 # The manual, with all that it links to, in the layout of the source: the links are relative.
 install(FILES README.md CONTRIBUTING.md SECURITY.md DESTINATION "${doc}")
 install(DIRECTORY docs DESTINATION "${doc}")

@@ -1,9 +1,10 @@
 #!/usr/bin/env bats
-# Calls the Lua scripts directly on cluster nodes, as in CLUSTERS of vlock-protocol(7): with shard channels in the
+# Calls the Lua scripts directly on cluster nodes: with shard channels in the
 # lock's slot, and with fewer keys during a slot migration.
 # also on: redis newest-valkey newest-redis
 
 load ../lib/helpers
+load ../lib/recipes
 load ../lib/queues
 load ../lib/holders
 
@@ -164,10 +165,10 @@ share_and_move() {
     is_free "$K"
 }
 
-@test "the cluster ACL rule in vlock-protocol(7) is enough during a slot migration" {
-    local page=$TESTS/../man/vlock-protocol.7 rule
-    read -rd '' -a rule < <(sed -n '/^ACL SETUSER vlock/,/^\.Ed/{/^ /p}; s/^\.It Li \(+asking\|+scan\)/\1/p' "$page") || :
-    rig each acl setuser vlock on nopass resetchannels -@all "${rule[@]}"
+@test "the cluster ACL rule of server.md is enough during a slot migration" {
+    local rule
+    mapfile -t rule < <(documented_permissions)
+    rig each acl setuser vlock on nopass resetchannels -@all '~*' '&vlock:*' "${rule[@]}" +asking '+cluster|slots'
     use_rig
     VLOCK_URL=${VLOCK_URL/:\/\//://vlock:any@}
     take -t 10m "$K"
