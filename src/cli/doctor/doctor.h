@@ -175,6 +175,11 @@ struct doctor {
     struct finding first_findings[INITIAL_FINDINGS];
 };
 
+/* Returns true if a replica replaces a failed primary: behind Sentinels, or in a cluster. */
+static inline bool doctor_has_failover(const struct doctor *d) {
+    return d->is_cluster || d->url->topology == ADDRESS_SENTINEL;
+}
+
 /* Adds a finding, which becomes d->last. */
 void doctor_add_finding(struct doctor *d, enum check check, enum result result, const char *format,
                         ...) __attribute__((format(printf, 4, 5)));

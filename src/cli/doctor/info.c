@@ -1,6 +1,7 @@
 /* info.c - reads the fields of INFO and the answers to CONFIG GET. */
 #include "cli/doctor/info.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -49,6 +50,35 @@ long long info_number(const struct doctor *d, const char *name) {
     char text[TEXT_DECIMAL_BYTES];
 
     return info_field(d, name, text, sizeof text) ? info_parse_number(text) : -1;
+}
+
+/* Returns true if a line "slaveN" of INFO is about a server that could replace the primary. A
+ * backup has no port, and a full sync may have a second line. Hosted services hide both the address
+ * and the port of their replicas. */
+static bool is_replica(const char *line) {
+    return (!strstr(line, ",port=0,") || text_begins(line, "ip=0.0.0.0,")) &&
+           !strstr(line, "type=rdb-channel");
+}
+
+/* Counts the lines, because connected_slaves also includes a slot migration, which has none. */
+struct connected_replicas info_replicas(const struct doctor *d) {
+    long long links = info_number(d, "connected_slaves");
+    struct connected_replicas replicas = {.count = links < 0 ? -1 : 0};
+
+    for (long long i = 0; i < links; i++) {
+        char name[32], line[2 * ENDPOINT_TEXT_BYTES];
+
+        snprintf(name, sizeof name, "slave%lld", i);
+        if (!info_field(d, name, line, sizeof line))
+            break;
+        if (!is_replica(line))
+            continue;
+        replicas.count++;
+        replicas.in_full_sync |= strstr(line, "state=wait_bgsave") ||
+                                 strstr(line, "state=send_bulk") ||
+                                 strstr(line, "state=bg_transfer");
+    }
+    return replicas;
 }
 
 bool info_is_loading(const struct doctor *d) {

@@ -28,6 +28,14 @@ long long info_parse_number(const char *text);
 /* Returns the value of the numeric INFO field `name`, or -1 if there is no such field. */
 long long info_number(const struct doctor *d, const char *name);
 
+/* The replicas that INFO lists as connected. */
+struct connected_replicas {
+    long long count;   /* -1 if INFO does not tell */
+    bool in_full_sync; /* one of them waits for its data, or receives it */
+};
+
+struct connected_replicas info_replicas(const struct doctor *d);
+
 /* Returns true if INFO says that the server is loading its data. */
 bool info_is_loading(const struct doctor *d);
 
