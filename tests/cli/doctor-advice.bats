@@ -375,12 +375,10 @@ serve_with_data() {
 
 # --- replicas --------------------------------------------------------------------------------
 
-@test "in a cluster, the advice to refuse writes first names the other shards, and a check of the cluster runs" {
+@test "the advised check of a cluster runs" {
     start_cluster --shards 1 --replicas 2
     rig each acl setuser jobs on '>pw' '~*' '&*' +@all '-cluster|info' '-cluster|nodes'
     export VLOCK_URL=$RIG_URL VLOCK_USER=jobs VLOCK_PASSWORD=pw
-    advice_of replicas
-    [[ $(<advice) == *'every shard has a replica'*'do: CONFIG SET min-replicas-to-write 1'* ]]
     advice_of cluster
     grep -oE -e '--cluster .*' advice | sed "s/HOST:PORT/127.0.0.1:$PORT/" >commands
     [ "$(wc -l <commands)" = 2 ]

@@ -119,7 +119,8 @@ enum feature {
     FEATURE_INFO = 2,
     FEATURE_SPUBLISH = 4,
     FEATURE_NUMSUB = 8, /* PUBSUB SHARDNUMSUB */
-    FEATURE_SELECT = 16
+    FEATURE_SELECT = 16,
+    FEATURE_WAIT = 32
 };
 
 enum {
@@ -149,6 +150,9 @@ struct doctor {
     int64_t reply_timeout_ms;
     /* The restart grace period that the user has configured. The checks themselves use 0. */
     int64_t restart_grace_ms;
+    /* min-replicas is not set, so the user's locks wait for the replicas that are in sync, where
+     * there is a failover. The test lock does not wait. */
+    bool counts_replicas;
     /* The server that stores doctor's test lock. Its `conn` is NULL if the store is a directory. */
     struct checked_server lock_server;
     /* The server being checked now: `lock_server`, another primary, or a replica. */

@@ -1,9 +1,7 @@
 /* restart.c - reports whether running jobs keep their locks when the server restarts without its
  * data. store/valkey/reclaim.c has the mechanism.
  *
- * Scripts rely on doctor's exit status, so this check must not add a new reason for status 1. It
- * warns only of a missing run id, of which `acl` or `server` warns anyway. A setting that the user
- * has chosen passes, with a note. */
+ * A setting that the user has chosen passes, with a note. */
 #include <stdio.h>
 
 #include "base/duration.h"
