@@ -163,6 +163,25 @@ passes_later() { until_true 60 eval 'examine && [ "$status" -eq 0 ]'; }
     passes_later
 }
 
+# examine_rejoining PORT: restarts that primary and runs doctor. Fails unless doctor has come in the two seconds in
+# which the primary calls the cluster down, and has had time for its checks.
+examine_rejoining() {
+    [ -z "${LAUNCHED-}" ] || { kill -KILL "$LAUNCHED" && wait "$LAUNCHED"; } || :
+    launch "$1" || exit
+    vlock doctor --json -u "$(rig cluster-url "$1")"
+    ! found cluster ok 'the state is ok' && [[ $output != *'in time'* ]]
+}
+
+@test "cluster: a primary that has just started gets a warning, and the cluster does not count as down" {
+    fit cluster --shards 2
+    rig patience 3600000
+    rig kill "$PORT"
+    until_true 120 examine_rejoining "$PORT"
+    found cluster warn 'has just started, and serves no client yet'
+    hides 'start the missing nodes'
+    passes_later
+}
+
 # --- syncing ---------------------------------------------------------------------------------
 
 @test "sentinel: a replica in a full sync gets a warning, before and after the Sentinels know its new run id" {
@@ -230,6 +249,18 @@ STAYS_PRIMARY=(--rename-command slaveof held-slaveof --rename-command replicaof 
     warned_only replicas "the replica 127.0.0.1:$old is a primary at the moment"
     rig on "$old" held-replicaof 127.0.0.1 "$new"
     passes_later
+}
+
+@test "sentinel: a new primary whose run id the Sentinels lack gets a warning, and the network is not blamed" {
+    fit sentinel
+    new=$(rig failover kill)
+    rig on "$new" acl setuser rig -info # the Sentinels' user
+    for port in $(rig sentinels); do rig on "$port" sentinel reset "$SERVICE"; done
+    examine
+    [ "$status" -eq 1 ]
+    found sentinel warn 'a failover has just ended'
+    hides 'in time' 'the network'
+    jq -e '.unchecked_checks | index("lock")' <<<"$output"
 }
 
 # examine_after_start PORT: restarts that server and runs doctor. Fails if the server no longer counts as just started.
