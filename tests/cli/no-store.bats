@@ -48,7 +48,7 @@ with_system_file() {
     says "${NO_STORE[@]}"
     grep -qE '^url +\(none\)' <<<"$output"
     gives 78 doctor
-    [[ $output == *"${NO_STORE[0]}"* ]]
+    [[ $output == *'no store is set'*"do: for a first try"*'/etc/vlock/vlock.conf'* ]]
 }
 
 @test "a token file names the store, so later commands need no other setting" {

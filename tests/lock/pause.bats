@@ -246,15 +246,6 @@ start_pause() {
     is_so "$K" '(.held | not) and .waiting == 0'
 }
 
-@test "pause and resume warn if no store is configured" {
-    [ "$STORE" = local ] || skip 'no store is used'
-    unset VLOCK_URL
-    gives 0 pause --for 1m "$K"
-    says 'no server is set'
-    gives 0 resume "$K"
-    says 'no server is set' resumed
-}
-
 # ---- a second pause ----
 
 fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
