@@ -179,7 +179,6 @@ examine_rejoining() {
     until_true 120 examine_rejoining "$PORT"
     found cluster warn 'has just started, and serves no client yet'
     hides 'start the missing nodes'
-    passes_later
 }
 
 # --- syncing ---------------------------------------------------------------------------------

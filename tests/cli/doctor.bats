@@ -181,7 +181,7 @@ uses_every_command() {
     echo '1 quit' >&"${SESSION[1]}"
     ends 0 "$session"
     gives 0 config
-    # A refused SUBSCRIBE does no harm: see PERMISSIONS in vlock-protocol(7). Nor does a refused
+    # A refused SUBSCRIBE does no harm: see 'Permissions' in docs/server.md. Nor does a refused
     # PUBSUB on Redis 6, where a new waiter claims a bell until it hears that the server has none.
     # Later servers log that command with its subcommand, so there it still fails the test.
     cli acl log 200 | grep -A1 -x object | not grep -vx 'object\|subscribe\|pubsub\|--'
@@ -485,11 +485,12 @@ uses_every_command() {
     [ "$(cli info keyspace | grep -c ^db)" = 0 ]
 }
 
-@test "the permissions that doctor tries are those of vlock-protocol(7)" {
+@test "the permissions that doctor tries are those of the manual" {
     sed -n '/^} needs/,/^};/p' "$TESTS/../src/cli/doctor/permissions.c" | tr -d ' \n' |
         grep -o '},"[a-z|]*"' | tr -d '},"' | grep -vx 'select\|hello' | sort -u >tried
-    sed -n '/^\.Sh PERMISSIONS/,/^\.Ed/p; /^\.It Li +\(scan\|asking\|wait\)/p' \
-        "$TESTS/../man/vlock-protocol.7" | grep -o ' +[a-z|]*' | tr -d ' +' | sort -u >manual
+    load ../lib/recipes
+    { documented_permissions && sed -n '/^| for | add |/,/^$/p' "$TESTS/../docs/server.md" | tr -d '\\' | grep -o '+[a-z][a-z|]*'; } |
+        tr -d + | grep -vxE 'hello|subscribe|select|role|script\|load|cluster\|(nodes|info)' | sort -u >manual
     [ "$(wc -l <manual)" -ge 20 ]
     diff tried manual
 }
