@@ -7,7 +7,12 @@
  * A later file overrides an earlier one, key by key; only map-address values accumulate. Each
  * value is validated when its file is read, even if it is overridden. config_load() merges the
  * files into one value for each option; settings.h then weighs that value against the command
- * line and the environment. */
+ * line and the environment.
+ *
+ * A login from a file stays in that file. `vlock run` does not export it, because a variable
+ * applies to every server, and each process of the job could read a password. It exports where its
+ * files are instead. A nested vlock reads them besides its own, which differ if the job has changed
+ * HOME, the profile or --config, and uses only their login, for the server that they name. */
 #ifndef VLOCK_CONF_CONFIG_H
 #define VLOCK_CONF_CONFIG_H
 
@@ -19,7 +24,8 @@
 #include "conf/options.h"
 #include "conf/settings.h"
 
-#define CONFIG_OF_SYSTEM "/etc/vlock/vlock.conf"
+#define CONFIG_OF_SYSTEM      "/etc/vlock/vlock.conf"
+#define CONFIG_OUTER_VARIABLE "VLOCK_OUTER_CONFIG"
 
 enum { CONFIG_SYSTEM, CONFIG_USER, CONFIG_OPTION, CONFIG_FILES }; /* indexes into files[] */
 
@@ -30,6 +36,10 @@ struct config {
     char *files[CONFIG_FILES];      /* the paths of the files that were read; NULL: no such file */
     /* the selected profile's name and source; its value is NULL if there is none */
     struct setting profile;
+    struct config *outer;  /* the files that have the login of an enclosing run, or NULL */
+    bool has_exported_url; /* in `outer`: VLOCK_URL is these files' url without its passwords */
+    uid_t outer_uid;       /* in `outer`: the user of that run, whose files are accepted, too */
+    const char *home;      /* what "~/" stands for; NULL if that is not known */
     struct config_entry *entries; /* private: the parsed lines of all files, last line first */
     /* Private. The values of map-address, two for each configuration file: maps[i] is from the top
      * level of file i, and maps[CONFIG_FILES + i] from that file's section for the selected
@@ -50,6 +60,10 @@ enum outcome config_validate_file(const char *named, struct error *why);
  * get the same lock: if it has no value, or is plain local: in the system's file. */
 enum outcome config_check_store(const struct setting *url, struct error *why);
 
+/* Sets VLOCK_OUTER_CONFIG to the files and the profile of `config`. `exported_url` is the value of
+ * VLOCK_URL if that stands for the files' url, else NULL. Returns false if out of memory. */
+bool config_export_sources(const struct config *config, const char *exported_url);
+
 /* Zeroes and frees what config_load() has read. */
 void config_free(struct config *config);
 
@@ -68,6 +82,16 @@ struct config_entry {
 
 /* Returns true if the entry belongs to `profile`, or is a top-level entry if `profile` is NULL. */
 bool config_entry_in_profile(const struct config_entry *entry, const char *profile);
+
+/* Merges the entries of `profile`, or the top-level entries if it is NULL. The precedence of each
+ * value is `level` plus the index of its file, so later files win. Returns false if no file has the
+ * profile. */
+bool config_merge_section(struct config *config, const char *profile, unsigned level);
+
+/* Returns the merged files of VLOCK_OUTER_CONFIG, which the caller frees. Returns NULL if there are
+ * none, or if this process cannot use them, as after su. VLOCK_URL still names the run's store
+ * then, so the server refuses the command unless its own files have a login. */
+struct config *config_load_outer(void);
 
 /* Reads the file at `path` as files[file_index]. If the file does not exist, returns FAILED with
  * exit status 78 if it is `required`, else DONE. */

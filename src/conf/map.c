@@ -65,13 +65,13 @@ static struct setting find_next_lower_precedence_map(const struct options *optio
                                                      const struct url_scope *scope,
                                                      unsigned level) {
     const char *variable = getenv(option_rows[OPT_MAP_ADDRESS].variable);
-    const struct setting *file = options->files ? &options->files[OPT_MAP_ADDRESS] : NULL;
+    const struct setting *file = scope->files ? &scope->files[OPT_MAP_ADDRESS] : NULL;
 
     if (level > LEVEL_OPTION && options->value[OPT_MAP_ADDRESS])
         return (struct setting){.value = options->value[OPT_MAP_ADDRESS], .level = LEVEL_OPTION};
     while (file && file->level >= level)
         file = file->weaker;
-    if (file && options->files[OPT_URL].value && file->level < scope->file_level)
+    if (file && scope->files[OPT_URL].value && file->level < scope->file_level)
         file = NULL;
     if (variable && level > LEVEL_ENVIRONMENT && (!file || file->level < LEVEL_ENVIRONMENT))
         return (struct setting){.value = variable, .level = LEVEL_ENVIRONMENT};

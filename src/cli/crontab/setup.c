@@ -74,6 +74,7 @@ static void unset_vlock_env_variables(struct job_settings *job) {
         value[OPT_CONFIG] = access(job->own_file, F_OK) == 0 ? job->own_file : NULL;
     }
     unsetenv("XDG_CONFIG_HOME");
+    unsetenv(CONFIG_OUTER_VARIABLE);
     for (enum option option = 0; option < OPTIONS; option++)
         if (option_rows[option].variable) {
             job->dropped[option] = getenv(option_rows[option].variable);

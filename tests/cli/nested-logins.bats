@@ -1,0 +1,131 @@
+#!/usr/bin/env bats
+# A login from a configuration file stays in that file: a job does not inherit it, and a nested vlock reads it there.
+# shellcheck disable=SC2016 # the commands of `run` expand their own variables
+
+load ../lib/helpers
+
+# Our server needs TLS and the user `app`. The other server accepts everybody, and logs each refused login.
+setup_file() {
+    start_server valkey
+    export OTHER=valkey://127.0.0.1:$PORT OTHER_SOCK=$SOCK
+    start_server valkey --tls --user app on '>hunter2' '~*' '&*' +@all --user admin on '>admin2' '~*' '&*' +@all \
+        --requirepass unused
+    export OURS=valkeys://localhost:$TLS_PORT
+}
+
+# write FILE LINE...: writes a private file.
+write() { printf '%s\n' "${@:2}" | install -D -m 600 /dev/stdin "$1"; }
+
+MINE=.config/vlock/vlock.conf
+
+# for_each_form FUNCTION: calls FUNCTION with each form of our login in the user's file.
+for_each_form() {
+    local form ca="cacert = $CERTS/ca.crt"
+    write password hunter2
+    for form in "url = $OURS|user = app|password = hunter2|$ca|sni = localhost" \
+        "url = $OURS|user = app|password-file = ~/password|insecure = yes" \
+        "url = ${OURS/:\/\//://app:hunter2@}|$ca|cert = $CERTS/client.crt|key = $CERTS/client.key" \
+        "url = $OURS?username=app&password=hunter2&ssl_cert_reqs=none" \
+        "profile = p|[profile p]|url = ${OURS/:\/\//://app@}|password-file = ../../password|$ca|map-address = a=b"; do
+        write "$MINE" "${form//|/$'\n'}"
+        cat "$MINE"
+        "$1"
+    done
+}
+
+other_server_saw_no_login() { [ -z "$("$SERVER_KIND-cli" -s "$OTHER_SOCK" acl log)" ]; }
+
+# bats test_tags=quick
+@test "a job inherits no part of a file's login, and sends none to another server" {
+    check() {
+        gives 0 run "$K" -- sh -ec 'env | grep ^VLOCK_; "$VLOCK_BIN" run -u "$OTHER" "$K" -- "$VLOCK_BIN" locked "$K"'
+        hides hunter2 VLOCK_{USER,PASSWORD,SNI,INSECURE,CACERT,CERT,KEY,MAP_ADDRESS}
+        grep -E "^VLOCK_URL=valkeys://(app@)?localhost:$TLS_PORT" <<<"$output"
+        other_server_saw_no_login
+    }
+    for_each_form check
+}
+
+@test "a nested vlock finds the login at any depth, with another home and directory, whatever file is there" {
+    write "other/$MINE" "url = $OTHER" 'password = wrong'
+    write job 'for change in HOME=/nonexistent "HOME=$PWD/other" "XDG_CONFIG_HOME=$PWD/other/.config" -uHOME; do' \
+        'env -C / "$change" "$VLOCK_BIN" run -n "$K-2" -- sh -ec "env | grep ^VLOCK_; \"\$VLOCK_BIN\" locked $K"; done'
+    check() {
+        gives 0 run "$K" -- sh -e job
+        hides hunter2
+    }
+    for_each_form check
+}
+
+@test "a script that locks itself, its keeper and a step with a token file use the login without inheriting it" {
+    write script 'eval "$("$VLOCK_BIN" script "$K") exit 1"' 'export HOME=/nonexistent' \
+        '"$VLOCK_BIN" acquire --keep-alive=$$ --token-file f "$K-2"' \
+        '"$VLOCK_BIN" run --token-file f "$K-2" -- sh -ec "env | grep ^VLOCK_; \"\$VLOCK_BIN\" locked $K"' \
+        '"$VLOCK_BIN" release --token-file f "$K-2"'
+    check() {
+        observe sh -e script
+        [ "$status" -eq 0 ]
+        hides hunter2 VLOCK_PASSWORD
+    }
+    for_each_form check
+    await_keepers
+}
+
+@test "a login that is spread over several files outlasts the job's own --config and -P, unless that profile has a login" {
+    write "$MINE" "url = $OURS" "cacert = $CERTS/ca.crt" '[profile slow]' 'ttl = 1h' '[profile admin]' 'user = admin' \
+        'password = admin2'
+    write login.conf '[profile jobs]' 'user = app' 'password = hunter2'
+    write extra.conf 'note = extra' '[profile jobs]'
+    write job 'for options in "--config extra.conf" "-P slow" "-P admin"; do' \
+        '"$VLOCK_BIN" $options locked "$K"; "$VLOCK_BIN" $options config --json | jq -r .settings.user.value; done'
+    VLOCK_USER=wrong VLOCK_PASSWORD=wrong gives 0 run --config login.conf -P jobs "$K" -- sh -e job
+    prints $'app\napp\nadmin'
+}
+
+@test "a login from an option or a variable is still passed on, and the job may override that of a file" {
+    write "$MINE" "url = ${OURS/:\/\//://app:hunter2@}" "cacert = $CERTS/ca.crt"
+    write admin admin2
+    gives 0 run --user admin --password-file admin "$K" -- sh -ec 'cd /; "$VLOCK_BIN" locked "$K"; env | grep ^VLOCK_'
+    grep -x "VLOCK_PASSWORD_FILE=$PWD/admin" <<<"$output"
+    hides hunter2
+    gives 77 run "$K" -- env VLOCK_PASSWORD=wrong "$VLOCK_BIN" locked "$K"
+    gives 0 run "$K" -- env VLOCK_URL="${OURS/:\/\//://admin:admin2@}" "$VLOCK_BIN" locked "$K"
+}
+
+@test "if the file is gone or names another store by now, a nested run is refused, and takes no lock elsewhere" {
+    for change in "rm $MINE" "echo 'url = ${OTHER/:\/\//://app:hunter2@}' >$MINE"; do
+        write "$MINE" "url = ${OURS/:\/\//://app:hunter2@}"
+        VLOCK_CACERT=$CERTS/ca.crt gives 77 run "$K" -- sh -c "$change"'; "$VLOCK_BIN" run -n "$K" -- touch ran'
+        [ ! -e ran ]
+        other_server_saw_no_login
+    done
+}
+
+@test "root finds the login of the user whose job it is, and a user who cannot read it does not run beside the holder" {
+    [ "$(id -u)" = 0 ] || skip 'only root can change its user'
+    home=$(mktemp -d)
+    write "$home/$MINE" "url = valkey://app:hunter2@127.0.0.1:$PORT"
+    as_nobody=(setpriv --reuid 65534 --regid 65534 --clear-groups)
+    HOME=$home gives 77 run "$K" -- "${as_nobody[@]}" env -C / HOME=/ "$VLOCK_BIN" run -n "$K" -- true
+    chown -R 65534 "$home"
+    observe "${as_nobody[@]}" env -C / HOME="$home" "$VLOCK_BIN" run "$K" -- env
+    mapfile -t inherited < <(grep -E '^VLOCK_(URL|OUTER_CONFIG)=' <<<"$output")
+    observe env "${inherited[@]}" "$VLOCK_BIN" run -n "$K" -- true
+    rm -r "$home"
+    [ "$status" -eq 0 ]
+}
+
+@test "the passwords of Sentinels and of a quorum's members stay in the file" {
+    job='env | grep ^VLOCK_; HOME=/nonexistent "$VLOCK_BIN" run -n "$K-2" -- sh -ec "env | grep ^VLOCK_; \"\$VLOCK_BIN\" locked $K"'
+    start_sentinel --password
+    write "$MINE" "url = $RIG_URL" "password = $RIG_PASSWORD" "sentinel-password = $SENTINEL_PASSWORD" \
+        'sentinel-user = default'
+    gives 0 run "$K" -- sh -ec "$job"
+    hides "$RIG_PASSWORD" "$SENTINEL_PASSWORD" VLOCK_SENTINEL
+    stop_rig
+    start_quorum --password
+    write "$MINE" "url = ${RIG_URL//:\/\//://:$RIG_PASSWORD@}"
+    gives 0 run "$K" -- sh -ec "$job"
+    hides "$RIG_PASSWORD"
+    stop_rig
+}
