@@ -22,7 +22,7 @@ HASH_TAGS = ("{a}", "{b}", "{c}")  # each lock name starts with one; in a cluste
 TTL, LONG_TTL = 4, 10         # in seconds; a holder with LONG_TTL must survive a failover
 HANG_TIMEOUT = 180                    # seconds without output after which a vlock counts as hanging
 PAUSE_DURATION = "30d"             # so long that no pause expires during a soak
-NO_TTL_CLAIM_MS = 30000      # how long a waiter with -t none has to confirm a hand-off: see vlock-protocol(7)
+NO_TTL_CLAIM_MS = 30000      # how long a waiter with -t none has to confirm a hand-off: ENDLESS_CLAIM_MS
 
 # A deed is a way to disturb a run. These are their relative frequencies. With "stray", "deaf" and "daemon", section.sh
 # leaves a process behind. "plain" does nothing, and send_signals() carries out the others.

@@ -21,7 +21,7 @@ from soak_record import (RESULTS_LOST, CONNECT_TIMEOUT, DISCONNECT, DATA_LOSS,
 MAX_STALLED_FRACTION = 0.2  # a call or a second is not judged if the machine stalled for more of it than this
 LEAST_SHARE = 0.9   # a soak is inconclusive ("blind") if a smaller share of its calls or its time was judged
 
-# From vlock-protocol(7), in seconds.
+# From src/store/valkey, in seconds.
 CLAIM_SECONDS = 2          # MOST_CLAIM_MS: the time that a waiter has to confirm a hand-off
 RECONNECT_GRACE = 0.3         # LOST_MS: how long a free lock is kept for waiters that are reconnecting
 MAX_BACKOFF = 0.25       # the longest delay between two attempts

@@ -33,7 +33,7 @@ int main(void) {
           "a random or missing id has no terms");
     grant_terms_write(id, TOKEN, (struct grant_terms){.ttl_ms = 600000, .is_exclusive = true});
     check(strcmp(id, "012345671d5ea12abcde2d748b289bef") == 0,
-          "the id has the format of vlock-protocol(7)");
+          "the id has the format of docs/contributing/formats.md");
     check(grant_terms_read(id, TOKEN).is_exclusive, "the terms tell an exclusive lock");
     check(!grant_terms_read(id, OTHER).ttl_ms, "another token finds no terms in the id");
     return check_done();
