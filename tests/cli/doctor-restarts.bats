@@ -201,6 +201,7 @@ examine_rejoining() {
     replica=$(rig replicas | head -n 1)
     restart_syncing "$replica"
     until_true 60 not lists_replica "$PORT" "$replica"
+    until_true 60 eval 'rig on "$PORT" cluster nodes | grep ":$replica@.* slave .* connected"'
     examine
     warned_only replicas "the replica 127.0.0.1:$replica is not in sync with its primary"
     rig each acl setuser default '-cluster|nodes'

@@ -256,7 +256,7 @@ uses_every_command() {
     cli acl setuser ci on '>pw' '~*:vlock:[fqw]*' '~*:vlock3:*' '~vlock-*' '&*' +@all >/dev/null
     VLOCK_USER=ci VLOCK_PASSWORD=pw examine
     [ "$status" -eq 77 ]
-    found lock fail PERMISSIONS
+    found lock fail "'Permissions' in docs/server.md"
     not found acl ok
 }
 
