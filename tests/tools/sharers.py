@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
-"""sharers.py VLOCK URL NAME SECONDS [--port PORT] [--old VLOCK] [--peer VLOCK]: a stress test in which exclusive,
+"""sharers.py VLOCK URL NAME SECONDS [--port PORT] [--peer VLOCK]: a stress test in which exclusive,
 shared and --slots runs compete for one lock, for SECONDS and until each case has occurred. Runs are killed at any
 moment, superseded and stopped.
 
 PORT is that of the server that has the lock. With it, redis-py's Lock takes part, and in the second half the
-connections of vlock are cut. With --old, plain runs of that release take part. With --peer, that release makes
-half of all runs and stops. Exits 0 if
+connections of vlock are cut. With --peer, that release makes half of all runs and stops. Exits 0 if
 
   - never more shares were in use than the smallest of their limits, and they had different fences and slots;
   - every run that was left alone has ended as it should, and the lock is free in the end;
@@ -92,10 +91,7 @@ class StressTest:
                       **{f"{n} slots": (n, ["--slots", str(n)]) for n in (2, 3, 4)}, **{kind: (
                           n, ["--slots", str(n), "--take", str(k)]) for kind, (n, k) in LIMIT_AND_TAKE_BY_KIND.items()}}
         self.choices = list(self.kinds) + ["shared", "shared", "3 slots", "3 slots"]
-        if options.old:
-            self.kinds["old"] = (1, [])
-            self.choices += ["old", "old", "plain"]
-        # Killing both processes of a run, or stopping an old vlock, blocks the lock for a TTL. Only long tests do that.
+        # Killing both processes of a run blocks the lock for a TTL. Only long tests do that.
         self.is_long = options.seconds >= 2 * TTL
         self.actions = 80 * [None] + 6 * ["main", "guard", "term", "stop", "stop"] + ["both"] * self.is_long
         self.fences, self.queues, self.idle_seconds = {}, [], IDLE_SECONDS
@@ -110,13 +106,7 @@ class StressTest:
                 "-u", self.options.url]
 
     def start(self, kind, note):
-        vlock = self.vlock
-        if kind in LIMIT_AND_TAKE_BY_KIND:
-            vlock[0] = self.options.vlock
-        if kind == "old":  # the old release supports only a single server
-            vlock = [self.options.old, "-q", "-u",
-                     f"redis://127.0.0.1:{self.options.port}" if self.server else self.options.url]
-        return subprocess.Popen([*vlock, "run", "-w", f"{TIMEOUT_SECONDS}s",
+        return subprocess.Popen([*self.vlock, "run", "-w", f"{TIMEOUT_SECONDS}s",
                                  "-t", f"{TTL}s", "--connect-timeout", "60s", "--reply-timeout", "60s",
                                  "--note", note, *self.kinds[kind][1], self.options.name, "--", *JOB_COMMAND],
                                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
@@ -135,8 +125,7 @@ class StressTest:
             self.tracker.count("stops")
 
     def run(self, kind, note, action):
-        if action == "stop" and (self.kinds[kind][0] > 1 and kind not in LIMIT_AND_TAKE_BY_KIND or
-                                 kind == "old" and not self.is_long):
+        if action == "stop" and self.kinds[kind][0] > 1 and kind not in LIMIT_AND_TAKE_BY_KIND:
             action = None
         run = self.start(kind, note)
         if action not in (None, "stop") and random.random() < 0.5:  # kill it early, usually while it still waits
@@ -197,9 +186,7 @@ class StressTest:
         return {pair for queue in queues for pair in zip(queue, queue[1:])}
 
     def has_enough_queue_samples(self):
-        pairs = self.adjacent_waiters()
-        mixed = [pair for pair in pairs if sorted(note.split(".")[0] for note in pair) == ["old", "plain"]]
-        return len(pairs) >= 20 and (len(mixed) >= 3 or not self.options.old)
+        return len(self.adjacent_waiters()) >= 20
 
     def has_full_coverage(self):
         wanted = [*self.kinds, "together", "kills", "stops"] + ["foreign", "cuts"] * bool(self.server)
@@ -228,7 +215,7 @@ class StressTest:
 
 def main():
     parser = argparse.ArgumentParser()
-    for name, kind in (("vlock", str), ("url", str), ("name", str), ("seconds", float), ("--port", int), ("--old", str),
+    for name, kind in (("vlock", str), ("url", str), ("name", str), ("seconds", float), ("--port", int),
                        ("--peer", str)):
         parser.add_argument(name, type=kind)
     test = StressTest(parser.parse_args())
