@@ -178,7 +178,6 @@ class JudgeTest(unittest.TestCase):
                 self.assert_finds("overlaps", held_lock(1, 9, 1, ttl=10, **fields), held_lock(7, 8, 2), *faults)
             for fields in {"kind": "acquire", "ttl": 10, "lease_until": 10.7}, {"ttl": math.inf}:
                 self.assert_finds(None, lost_lock(1, 8, **fields), held_lock(7, 8, 2), *faults)
-            self.assert_finds(None, lost_lock(1, 8, ttl=10), held_lock(7, 8, 2), *faults, mixed=True)
 
     def test_a_restart_excuses_a_holder_that_cannot_reclaim_its_lock_in_time(self):
         both = lost_lock(1, 8, ttl=10), held_lock(7, 8, 2)
@@ -447,11 +446,10 @@ class JudgeTest(unittest.TestCase):
             job = {"armed": "succeeds", "deed": deed, "signalled_at": 2, "interrupted": True}
             for evidence in held_lock(8, 9, 2), call("status", 8), call("foreign", 8):
                 self.assert_finds("broken pauses", held_lock(1, 2, 1, **job), evidence)
-                self.assert_finds("broken pauses", held_lock(1, 2, 1, **job), evidence, mixed=True)
-                self.assert_finds(None, held_lock(1, 2, 1, program="older", **job), evidence, mixed=True)
                 self.assert_finds(None, held_lock(1, 2, 1, **job), evidence, *restart_faults(5))
+                self.assert_finds("broken pauses", held_lock(1, 2, 1, ended=7.5, **job), evidence, (2, 7.4))
                 self.assert_finds(None if deed == "group-hup" else "broken pauses",
-                                  held_lock(1, 2, 1, ended=7.5, **job), evidence, (2, 7.4))
+                                  held_lock(1, 2, 1, ended=7.5, program="older", **job), evidence, (2, 7.4))
             self.assert_finds(None, held_lock(1, 2, 1, **job), refused_run(3, 4), call("status", 8, paused=True))
 
     def test_a_signal_after_the_job_has_finished_may_leave_the_lock_free_or_paused(self):

@@ -33,8 +33,6 @@ end
 return found"""
 SHOWN = 5  # findings of each kind
 AROUND, BEFORE = 40, 5  # for each of them: at most so many other events, from so many seconds before it
-# All that is promised while an older program takes part.
-BESIDE_OLDER = ("overlaps", "fences out of order")
 BLIND = 77  # the exit status
 
 
@@ -48,7 +46,7 @@ def make_crowds(kind, topology, faults, directory):
         if title != "local":
             options = ("-u", topology.url(), f"--prefix={title}:", *options)
             facts.update(trip=distance.LONGEST_TRIP, faults=faults.record)
-        record = Record(mixed="older" in programs, stalls=faults.stalls.spans, **facts)
+        record = Record(stalls=faults.stalls.spans, **facts)
         return Crowd(title, record, directory, {**os.environ, "SOAK_MARK": MARK}, programs, options, features)
     if kind == "server":
         os.mkdir(f"{directory}/locks", 0o700)
@@ -56,7 +54,7 @@ def make_crowds(kind, topology, faults, directory):
         server.url = "redis://" + topology.url().partition("://")[2]
         return [server, crowd("local", "-u", f"local:{directory}/locks", features=FEATURES - {"login"})]
     if kind.startswith("quorum"):
-        return [crowd("quorum", features={"once", "periods", "schedules", "repair", "pauses", "steps"}, trips=3)]
+        return [crowd("quorum", features=set(), trips=3)]
     return [crowd("sure", f"--min-replicas={topology.replica_count}", sure=True, trips=3), crowd("plain")]
 
 
@@ -112,7 +110,7 @@ def report_crowd(title, record):
     """Prints the findings and the counts. Returns the number of findings that count, and the verdict."""
     verdict, total = soak_judge.verdict(record), 0
     for rule, findings in verdict.findings.items():
-        total += len(findings) * (rule in BESIDE_OLDER or not record.mixed)
+        total += len(findings)
         for entries in findings[:SHOWN]:
             print(f"{title}: {rule}:", *(it if isinstance(it, str) else describe(it) for it in entries), sep="\n    ")
             print("  around it:", *map(describe, surroundings(record, entries)), sep="\n    ")

@@ -24,17 +24,13 @@ HANG_TIMEOUT = 180                    # seconds without output after which a vlo
 PAUSE_DURATION = "30d"             # so long that no pause expires during a soak
 NO_TTL_CLAIM_MS = 30000      # how long a waiter with -t none has to confirm a hand-off: ENDLESS_CLAIM_MS
 
-# A deed is a way to disturb a run. These are their relative frequencies. With "stray", "deaf" and "daemon", section.sh
-# leaves a process behind. "plain" does nothing, and send_signals() carries out the others.
+# A deed is a way to disturb a run. These are their relative frequencies. With LEFTOVER_DEEDS, section.sh leaves a
+# process behind. "plain" does nothing, and send_signals() carries out the others.
+LEFTOVER_DEEDS = ("stray", "deaf", "daemon")
 DEED_WEIGHTS = {"plain": 30, "stray": 3, "deaf": 2, "daemon": 3, "main": 4, "guard": 4, "both": 1, "group": 1,
                 "term": 3, "freeze": 2, **dict.fromkeys(GROUP_SIGNALS, 1)}
-FEATURES = {"shares", "stop", "latest", "once", "endless", "periods", "serial", "login", "stop a share", "schedules",
-            "equal serials", "repair", "take", "pauses", "during", "steps", "armed"}
-# A vlock that rejects the options of a key is too old for the features in its value.
-FEATURES_BY_OPTIONS = {("--once", "1s"): {"once"}, ("--once", "day"): {"periods", "serial", "login", "stop a share"},
-                       ("--once", "* * * * *"): {"schedules", "equal serials", "repair"},
-                       ("--slots", "1", "--take", "1"): {"take"}, ("--during-pause",): {"pauses", "during", "steps"},
-                       ("--pause-unless-done", "1s"): {"armed"}}
+# What some scenarios need, and not every store has.
+FEATURES = {"shares", "stop", "latest", "endless", "serial", "login", "during", "armed"}
 MINUTE, HOUR, DAY = 60, 3600, 86400
 PERIOD_SECONDS = {"* * * * *": MINUTE, "hour": HOUR, "day": DAY}
 EARLY_START_SECONDS = 1.9  # a run that starts this shortly before a --once period counts for that period
@@ -183,7 +179,7 @@ class Client:
         return call
 
     def wait_with_foreign_clients(self, name, seconds):
-        """Waits for the lock with vlock 1.3.0 and with redis-py, if available. Each releases the lock at once."""
+        """Waits for the lock with the last release and with redis-py, if available. Each releases it at once."""
         def record(waiter):
             call = Call("foreign", name, now(), said=waiter.__name__)
             call.status, call.ended = 0 if waiter() else 75, now()
@@ -235,7 +231,9 @@ class Client:
         turn, background = turn or \
             self.new_turn("run", names, **fields), threading.Thread(target=meanwhile, daemon=True)
         words, step = itertools.cycle([word for it in steps for word in (*3 * ["still"], it)] or ["still"]), None
-        child = ChildProcess([*self.vlock, "run", *acquire_options(turn), *turn.options, "--kill-after",
+        # A leftover would keep the job's flock. The last release stops it by default, and lacks this option.
+        stops = ["--stop-children"] * (turn.deed in LEFTOVER_DEEDS and self.program == "new")
+        child = ChildProcess([*self.vlock, "run", *acquire_options(turn), *turn.options, *stops, "--kill-after",
                               f"{KILL_AFTER}s", "--log", "-", *["--pause-on-failure", PAUSE_DURATION] * turn.pauses,
                               *(word for name in names[1:] for word in ("-l", name)), names[0], "--", "sh", JOB_SCRIPT,
                               self.crowd.dir, turn.deed, "-x" if turn.limit == 1 else "-s", *names],
@@ -305,10 +303,10 @@ class Client:
     def run_in_zone(self, names, seconds, unit, utc_offset, **fields):
         """Runs a job with --once in this time zone. Records a range of possible periods, because vlock reads its clock
         at an unknown time between its start and the answer."""
-        wall, early = time.time() - now(), EARLY_START_SECONDS * ("schedules" in self.crowd.features[self.program])
+        wall = time.time() - now()
         turn = self.run(names, seconds, options=("--once", unit, "-E", "0"), env={"TZ": tz_with_offset(utc_offset)},
                         **fields)
-        turn.period = (period_at(wall + turn.began + early - 0.05, unit, utc_offset),
+        turn.period = (period_at(wall + turn.began + EARLY_START_SECONDS - 0.05, unit, utc_offset),
                        period_at(wall + (turn.granted or turn.ended) + 0.05, unit, utc_offset))
 
     def should_keep_holding(self, turn, seconds):
@@ -404,7 +402,7 @@ class Worker:
 
     def __init__(self, crowd, seed, program, tags):
         self.crowd, self.seeds, self.client = crowd, random.Random(seed), Client(crowd, program)
-        self.features, self.rand, self.tags = crowd.features[program], None, tags
+        self.features, self.rand, self.tags = crowd.features, None, tags
 
     def run_scenarios(self, scenarios):
         scenarios = {scenario: weight
@@ -733,26 +731,26 @@ class Worker:
         self.evict_random_holder("stop", ["{b}group"], "-w", f"{STOP_WAIT}s")
 
 
-# For each scenario: its relative frequency, and the feature of vlock that it needs.
+# For each scenario: its relative frequency, and the feature of the store that it needs.
 SCENARIOS = {Worker.contend_for_exclusive_lock: (10, None), Worker.contend_for_shared_lock: (10, "shares"),
-             Worker.run_with_two_locks: (2, None), Worker.run_with_several_slots: (8, "take"),
-             Worker.run_latest_or_preempt: (4, "latest"), Worker.run_once_job: (8, "once"),
+             Worker.run_with_two_locks: (2, None), Worker.run_with_several_slots: (8, "shares"),
+             Worker.run_latest_or_preempt: (4, "latest"), Worker.run_once_job: (8, None),
              Worker.start_cron_job_on_several_hosts: (4, None), Worker.queue_reader_behind_writer: (1, "shares"),
              Worker.kill_run_without_ttl: (3, "endless"), Worker.query_random_status: (3, None),
              Worker.break_random_holder: (3, None), Worker.stop_exclusive_holder: (2, "stop"),
-             Worker.run_once_across_periods: (6, "periods"), Worker.deploy_with_serial: (4, "serial"),
-             Worker.delay_older_latest_run: (2, "login"), Worker.stop_slot_holder: (1, "stop a share"),
-             Worker.stop_shared_holder: (2, "stop a share"), Worker.retry_old_once_job: (4, "once"),
-             Worker.run_once_jobs_sharing_a_lock: (5, "schedules"), Worker.run_with_equal_serials: (1, "equal serials"),
-             Worker.fail_deploy_and_roll_back: (1, "pauses"), Worker.pause_several_locks: (1, "pauses"),
+             Worker.run_once_across_periods: (6, None), Worker.deploy_with_serial: (4, "serial"),
+             Worker.delay_older_latest_run: (2, "login"), Worker.stop_slot_holder: (1, "stop"),
+             Worker.stop_shared_holder: (2, "stop"), Worker.retry_old_once_job: (4, None),
+             Worker.run_once_jobs_sharing_a_lock: (5, None), Worker.run_with_equal_serials: (1, "serial"),
+             Worker.fail_deploy_and_roll_back: (1, None), Worker.pause_several_locks: (1, None),
              Worker.deploy_with_pause_unless_done: (1, "armed"), Worker.interrupt_deploy: (1, "armed")}
 # These scenarios are cheap, and last long enough for a fault to hit them midway. Each group has its own workers.
 LONG_SCENARIOS = [{Worker.hold_lock_through_faults: (2, None),
-                   Worker.run_with_nested_steps: (1, "steps"), Worker.reenter_while_rival_tries: (1, "steps")},
+                   Worker.run_with_nested_steps: (1, None), Worker.reenter_while_rival_tries: (1, None)},
                   {Worker.hold_share_through_faults: (3, "shares"), Worker.acquire_uncontended_lock: (1, None)},
-                  {Worker.pass_lock_along_three_clients: (1, None), Worker.run_slow_once_job_twice: (1, "once")},
-                  {Worker.fail_deploy_and_roll_back: (3, "pauses"), Worker.pause_while_client_waits: (2, "pauses"),
-                   Worker.pause_several_locks: (1, "pauses"), Worker.deploy_with_pause_unless_done: (3, "armed"),
+                  {Worker.pass_lock_along_three_clients: (1, None), Worker.run_slow_once_job_twice: (1, None)},
+                  {Worker.fail_deploy_and_roll_back: (3, None), Worker.pause_while_client_waits: (2, None),
+                   Worker.pause_several_locks: (1, None), Worker.deploy_with_pause_unless_done: (3, "armed"),
                    Worker.interrupt_deploy: (3, "armed")}]
 
 
@@ -762,17 +760,9 @@ class Crowd:
     def __init__(self, title, record, directory, env, programs, options, features=FEATURES):
         self.title, self.record, self.env, self.programs, self.options = title, record, env, programs, options
         self.dir, self.over, self.numbers = os.path.join(directory, title), threading.Event(), itertools.count()
-        self.features = {program: features - self.missing_features(path) for program, path in programs.items()}
+        self.features = features
         self.threads, self.url = [], None  # `url` is set if redis-py also uses this store
         os.mkdir(self.dir)
-
-    def missing_features(self, path):
-        def refuses(options):
-            return subprocess.run([path, "-u", f"local:{self.dir}.trial", "run", *options, "trial", "--", "true"],
-                                  env=self.env, stdin=subprocess.DEVNULL, capture_output=True).returncode == 64
-        if lacking := {it for options, features in FEATURES_BY_OPTIONS.items() if refuses(options) for it in features}:
-            print(f"{self.title}: left out, because {path} lacks them:", ", ".join(sorted(lacking)))
-        return lacking
 
     @staticmethod
     def together(*functions):

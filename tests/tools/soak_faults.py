@@ -354,7 +354,7 @@ class QuorumFaults(FaultInjector):
             for node in nodes:
                 self.rand.choice([self.topology.destroy, self.topology.destroy, self.topology.restore])(node)
             time.sleep(LONG_TTL + 1)
-            is_repaired = "repair" in self.crowds[0].features["new"] and client.repair(down=count)
+            is_repaired = client.repair(down=count)
             self.heal()
             is_repaired = is_repaired and client.repair(down=0)
         if not is_repaired:

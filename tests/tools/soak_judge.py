@@ -30,7 +30,7 @@ PAUSE_COMMAND_TTL = 10   # the TTL with which `vlock pause` acquires the lock be
 RECLAIM_TRIPS = 2  # extra round trips to reclaim a lost lock: the reclaim, and the repeated request
 RECONNECT_TRIPS = 3   # extra round trips on a new connection: Sentinels or redirections, and loading the script
 
-HUP_WINDOW = 5  # HANG_UP_MS in src/supervise/verdict.h: a command that runs this long after HUP can still succeed
+HUP_WINDOW = 5  # under the last release, a command that runs this long after HUP can still succeed
 
 SIGKILL_DEEDS = {"main", "guard", "both", "group"}
 SIGNAL_SENT_BY = {**dict.fromkeys(SIGKILL_DEEDS, signal.SIGKILL), "term": signal.SIGTERM, **GROUP_SIGNALS}
@@ -127,12 +127,11 @@ class Judge:
 
     def must_reclaim(self, turn, loss, at):
         """True if the holder must have reclaimed its lock after the server lost it in a restart. That needs a holder
-        that renews, and that could reconnect before any other client got the lock. An older vlock does not reclaim, and
-        like redis-py it ignores the restart grace period. may_have_missed_renewal() covers a lease that expires
-        meanwhile."""
+        that renews, and that could reconnect before any other client got the lock. redis-py ignores the restart grace
+        period. may_have_missed_renewal() covers a lease that expires meanwhile."""
         grace_periods = [fault for fault in self.faults_during({IN_RESTART_GRACE}, turn.names, loss.ended, math.inf)
                          if fault.began >= loss.ended]
-        if not grace_periods or turn.kind == "acquire" or turn.ttl == math.inf or self.record.mixed:
+        if not grace_periods or turn.kind == "acquire" or turn.ttl == math.inf:
             return False
         if any(call.verb == "foreign" and call.status == 0 and call.said == "redis_py" and call.began < at and
                loss.ended < call.ended for call in self.calls[turn.names[0]]):
@@ -281,12 +280,12 @@ class Judge:
                 (call.name or isinstance(pauser, Call) and not pauser.name)]
 
     def must_count_as_interrupted(self, turn):
-        """True if a signal has ended the command, and vlock must know that. vlock 1.4.0 can miss it. After a long
-        stall, a command can seem to have survived its HUP."""
-        if turn.deed == "group-hup" and turn.signalled_at is not None and \
+        """True if a signal has ended the command, and vlock must know that. To the last release, a command can seem
+        to have survived its HUP after a long stall."""
+        if turn.program == "older" and turn.deed == "group-hup" and turn.signalled_at is not None and \
                 self.stalled_too_long(turn.signalled_at, turn.ended, HUP_WINDOW, 1):
             return False
-        return turn.interrupted and turn.program == "new"
+        return turn.interrupted
 
     def guaranteed_pause_span(self, name, pauser):
         """Returns the interval in which only runs with --during-pause may get the lock. For a failed job it starts at
@@ -535,8 +534,8 @@ class Judge:
         return ORDERING_OPTIONS & set(other.options) and self.may_occupy_lock_until(other, name) >= turn.began
 
     def holders_of_older_version(self, turn, name):
-        """Returns the calls of vlock 1.3.0 that `status` showed as the holder while this turn waited. Their fencing
-        tokens are not recorded, so they are recognized by a token that no turn has."""
+        """Returns the calls of the last release that `status` showed as the holder while this turn waited. Their
+        fencing tokens are not recorded, so they are recognized by a token that no turn has."""
         known = {other.fences.get(name) for other in self.turns[name]}
         queries = [call for call in self.calls[name] if turn.note in call.waiters and set(call.holders) - known]
         return [call for call in self.calls[name] if call.verb == "foreign" and call.said == "released_vlock" and

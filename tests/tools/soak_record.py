@@ -119,7 +119,6 @@ class Turn:
 @dataclasses.dataclass
 class Record:
     """What one group of clients has done, with the faults of its store and the stalls of the machine."""
-    mixed: bool = False   # half of the clients run an older vlock
     sure: bool = False    # its clients have --min-replicas with all replicas
     trips: int = 1        # the round trips of a renewal that meets no fault
     trip: float = 0       # the longest time that the network adds to a round trip
