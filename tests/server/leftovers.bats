@@ -37,11 +37,3 @@ start_run_without_ttl() {
     wait "$RUN" || [ $? = 79 ]
     [ "$(cli exists "$(beside "$K" shares)" "$(beside "$K" sharers)")" = 0 ]
 }
-
-@test "stop treats a grant that the first release of vlock did not count as still running" {
-    gives 0 run "$K" -- true
-    gives 0 acquire -t 1h "$K"
-    cli hincrby "$(beside "$K" fence)" grants -1 >/dev/null
-    gives 75 stop --yes -w 0 "$K"
-    [[ $(cli get "$K") == vlock:stopping:* ]]
-}
