@@ -128,9 +128,9 @@ static void print_last_run(const struct line_printer *t, const struct run_result
 static void print_missing_result(const struct line_printer *t, const struct last_result *history,
                                  bool held) {
     char who[HOLDER_BYTES], when[HOLDER_WHEN_BYTES];
-    /* Scripts may match the text that vlock 0.2.0 printed. So if the output is not a terminal, keep
-     * that wording when there is a result or a dead holder. */
-    bool as_released = !t->zone && (history->has_run || history->died);
+    /* Scripts may match the lines "no result" and "no death" of the manual. A terminal gets both
+     * facts in one line. */
+    bool for_scripts = !t->zone && (history->has_run || history->died);
     bool is_pause = last_result_is_expired_pause(history);
 
     if (history->stale)
@@ -139,10 +139,10 @@ static void print_missing_result(const struct line_printer *t, const struct last
                    : history->has_run ? "a later"
                                       : "the last",
                    is_pause        ? "has let its lease expire"
-                   : as_released   ? "has died, or was no 'vlock run'"
+                   : for_scripts   ? "has died, or was no 'vlock run'"
                    : history->died ? "has died"
                                    : "was no 'vlock run', or its command released the lock");
-    if (history->stale && as_released && !history->died)
+    if (history->stale && for_scripts && !history->died)
         print_line(t, "no death", "it was no 'vlock run', or its command released the lock");
     if (!history->died)
         return;

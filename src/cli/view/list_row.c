@@ -217,10 +217,6 @@ static void fill_last_run_cells(struct row *row, const struct last_result *histo
 }
 
 static void fill_dead_holder_cells(struct row *row, const struct last_result *history) {
-    if (row->form == ROW_PLAIN) {
-        set_holder_died_remark(row, history);
-        return;
-    }
     set_host_and_note_from_token(row, history->dead);
     set_age_cell(row, STARTED, history->died_since_ms);
     set_cell(row, TOOK, "-");

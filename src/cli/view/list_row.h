@@ -28,7 +28,7 @@ enum column {
 enum { CELL_BYTES = 4 * NAME_MAX_BYTES + 1 };
 
 enum row_form {
-    ROW_PLAIN, /* the output is not a terminal: scripts rely on these cells */
+    ROW_PLAIN, /* not for a terminal: with --runs, HOST and NOTE always describe the last run */
     ROW_FULL,
     ROW_BRIEF /* for a terminal that has no room for the full form */
 };
