@@ -5,7 +5,6 @@
 load ../lib/helpers
 load ../lib/queues
 load ../lib/holders
-load ../lib/releases
 
 BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
 export BATS_TEST_NAME_PREFIX
@@ -126,14 +125,6 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     history_json_has '[.events[] | select(.event == "died").note] == ["b", "a"] and ([.events[].unseen] | add == 0)'
 }
 
-@test "a share released by 1.2.0 is not recorded as a death" {
-    use_release "$PAUSING"
-    acquire_shares a b
-    old gives 0 release --token-file a "$K"
-    expire_shares b
-    history_json_has '[.events[].note] == ["b"]'
-}
-
 @test "the last failure outlasts 20 successes, and status points to it" {
     gives 1 run --note first "$K" -- false
     gives 0 status "$K"
@@ -174,11 +165,9 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     events_are run:job
 }
 
-@test "acquisitions by a session or by 1.2.0 appear in the history only as a count" {
-    use_release "$PAUSING"
+@test "acquisitions by a session appear in the history only as a count" {
     gives 0 run --note before "$K" -- true
-    old gives 1 run "$K" -- false
-    gives 0 session <<<"1 acquire -n $K"$'\n'"2 release $K"
+    for _ in 1 2; do gives 0 session <<<"1 acquire -n $K"$'\n'"2 release $K"; done
     history_json_has '.unseen == 2 and (.events | length) == 1'
     gives 0 run "$K" -- true
     history_json_has '[.unseen, .events[].unseen] == [0, 2, 0]'
