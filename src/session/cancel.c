@@ -57,8 +57,8 @@ void session_cancel(struct session *s, struct task *task) {
     } else if (grant) {
         handle_make_uncancellable(s, grant);
         grant->used_by_client = true;
-        grant->task = task;
-        handle_begin_release(s, grant);
+        handle_insert_task(grant, task, NULL);
+        handle_run_queue(s, grant);
     } else {
         session_answer_cancel(s, task, EXIT_NO, "unknown", NULL);
     }

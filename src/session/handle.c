@@ -80,6 +80,39 @@ void handle_schedule_renewal(struct handle *h, int64_t at_ms) {
         lock_renew_by(&h->lock, at_ms - at_ms % step_ms);
 }
 
+bool handle_must_wait_for_steps(struct session *s, struct handle *h) {
+    struct grant *grant = h->grant;
+    int64_t now_ms = clock_now_ms();
+
+    if (!grant->may_have_steps || s->second_signal)
+        return false;
+    if (!grant->steps) {
+        const struct roster_key key = {"", grant->key, grant->token, NULL, h->lock.fence};
+
+        grant->steps = malloc(sizeof *grant->steps);
+        if (!grant->steps) {
+            s->no_memory = true;
+            return true;
+        }
+        *grant->steps = roster_borrow();
+        roster_open(grant->steps, &key, *grant->file ? grant->file : NULL);
+    }
+    if (!steps_request_stop_and_check_if_any_left(grant->steps))
+        return false;
+    timers_set(&s->timers, &h->timer, now_ms + STEPS_AGAIN_MS);
+    if (s->stage == SESSION_CLOSING) /* the wait for the steps does not count */
+        s->close_by_ms = clock_after(now_ms + STEPS_AGAIN_MS, s->set->connect->reply_timeout_ms);
+    return true;
+}
+
+void handle_allow_steps(struct handle *h) {
+    if (!h->grant || !h->grant->steps)
+        return;
+    roster_close(h->grant->steps);
+    free(h->grant->steps);
+    h->grant->steps = NULL;
+}
+
 void handle_begin_release(struct session *s, struct handle *h) {
     h->was_lost = h->state == HANDLE_LOST;
     h->released_in_time = !lock_has_expired(&h->lock, clock_now_ms());
@@ -93,6 +126,7 @@ void handle_reset_to_idle(struct session *s, struct handle *h) {
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
     store_lock_free(h->lock.at);
     h->lock.at = NULL;
+    handle_allow_steps(h);
     free(h->grant);
     h->grant = NULL;
     h->state = HANDLE_IDLE;

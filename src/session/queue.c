@@ -8,7 +8,8 @@
  *
  * If the store does not confirm that a cancelled lock is free, the handle is ABANDONED until it
  * does. A handle that is IDLE and has no task is freed. A LOST lock is still released, because
- * its key may still hold our token. */
+ * its key may still hold our token. A release begins only when the steps of its token have ended.
+ */
 #include "base/clock.h"
 #include "session/internal.h"
 
@@ -32,7 +33,7 @@ void handle_remove_task(struct handle *h, struct task *task) {
 static bool is_refused_by_shutdown(const struct session *s, const struct task *task) {
     if (s->stage == SESSION_ENDING)
         return task->verb == VERB_ACQUIRE;
-    return s->stage == SESSION_CLOSING && task->verb != VERB_RELEASE &&
+    return s->stage == SESSION_CLOSING && !verb_releases(task->verb) &&
            clock_now_ms() >= s->close_by_ms - s->set->connect->reply_timeout_ms / 2;
 }
 
@@ -56,7 +57,7 @@ static void begin_task(struct session *s, struct handle *h) {
     } else if (!holds && !was_lost) {
         h->task = NULL;
         session_answer_word(s, task, EXIT_NO_TOKEN, "unknown");
-    } else if (task->verb == VERB_RELEASE) {
+    } else if (verb_releases(task->verb)) {
         handle_begin_release(s, h);
     } else if (was_lost) {
         handle_answer_task(s, h, EXIT_NOT_OWNED, "lost", 0);
@@ -73,7 +74,7 @@ static bool can_begin_next_task(const struct handle *h) {
     if (h->task)
         return false;
     if (h->state == HANDLE_HELD)
-        return h->lock.fsm.state == FSM_HELD || !h->first || h->first->verb == VERB_RELEASE;
+        return h->lock.fsm.state == FSM_HELD || !h->first || verb_releases(h->first->verb);
     if (h->state == HANDLE_ABANDONED)
         return h->lock.fsm.state == FSM_WITHDRAWN || h->lock.fsm.state == FSM_RELEASED;
     return h->state == HANDLE_IDLE || h->state == HANDLE_LOST;
@@ -86,6 +87,13 @@ static bool must_release_for_shutdown(const struct session *s, const struct hand
     return h->state != HANDLE_IDLE && s->stage != SESSION_OPEN;
 }
 
+/* Returns true if the handle's next task begins with the release of its lock. */
+static bool is_release_next(const struct handle *h) {
+    if (h->state == HANDLE_LOST && h->first->verb == VERB_ACQUIRE)
+        return true;
+    return (h->state == HANDLE_HELD || h->state == HANDLE_LOST) && verb_releases(h->first->verb);
+}
+
 void handle_run_queue(struct session *s, struct handle *h) {
     /* Clear the timer of a postponed task, which now either starts or was cancelled. */
     if (h->state == HANDLE_IDLE)
@@ -95,6 +103,8 @@ void handle_run_queue(struct session *s, struct handle *h) {
             timers_set(&s->timers, &h->timer, clock_now_ms());
             return;
         }
+        if (is_release_next(h) && handle_must_wait_for_steps(s, h))
+            return;
         h->task = h->first;
         handle_remove_task(h, h->task);
         begin_task(s, h);
@@ -103,7 +113,7 @@ void handle_run_queue(struct session *s, struct handle *h) {
         s->lost = s->lost || (h->state == HANDLE_LOST && !h->used_by_client);
         if (h->state == HANDLE_ABANDONED)
             handle_retry_release(s, h);
-        else
+        else if (!handle_must_wait_for_steps(s, h))
             handle_begin_release(s, h);
     }
     handle_free_if_unused(s, h);
@@ -113,7 +123,7 @@ void handle_run_queue(struct session *s, struct handle *h) {
  * run. */
 static bool is_in_use_after_queued_tasks(const struct handle *h) {
     for (const struct task *task = h->last; task; task = task->prev)
-        if (task->verb == VERB_ACQUIRE || task->verb == VERB_RELEASE)
+        if (task->verb == VERB_ACQUIRE || verb_releases(task->verb))
             return task->verb == VERB_ACQUIRE;
     return h->state == HANDLE_HELD || h->state == HANDLE_CHANGING ||
            (h->task && h->task->verb == VERB_ACQUIRE && !h->task->cancelled);
@@ -170,7 +180,7 @@ void session_run_timers(struct session *s) {
     while ((due = timers_take_due(&s->timers, clock_now_ms())) != NULL) {
         struct handle *h = due->owner;
 
-        if (h->state == HANDLE_IDLE) {
+        if (h->state == HANDLE_IDLE || (h->grant->steps && h->state != HANDLE_ABANDONED)) {
             handle_run_queue(s, h);
         } else if (h->state == HANDLE_ACQUIRING && is_refused_by_shutdown(s, h->task)) {
             handle_cancel_acquire(s, h);
