@@ -56,14 +56,13 @@ static bool is_same_or_unnamed_store(const struct tokenfile *one, const struct t
 }
 
 /* Checks whether the file that `fd` has open may be replaced by a token file for `mine`: see
- * tokenfile_prepare(). Copies its token to `token`, if it has one. */
+ * tokenfile_prepare(). Sets *there if it is a token file. */
 static enum outcome check_old_file_replaceable(int fd, const char *path,
                                                const struct tokenfile *mine,
-                                               char token[TOKEN_MAX_BYTES + 1], struct error *why) {
-    struct tokenfile there;
+                                               struct tokenfile *there, struct error *why) {
     const char *fault;
 
-    switch (tokenfile_load(fd, &there, &fault)) {
+    switch (tokenfile_load(fd, there, &fault)) {
     case LOAD_EMPTY:
         return DONE;
     case LOAD_UNREADABLE:
@@ -76,15 +75,14 @@ static enum outcome check_old_file_replaceable(int fd, const char *path,
     case LOAD_GOOD:
         break;
     }
-    memcpy(token, there.token, sizeof there.token);
-    if (there.bare)
+    if (there->bare)
         return DONE;
-    if (strcmp(there.name, mine->name) != 0 || strcmp(there.prefix, mine->prefix) != 0)
+    if (strcmp(there->name, mine->name) != 0 || strcmp(there->prefix, mine->prefix) != 0)
         return error_set(why, FAILED, EXIT_DATA,
                          "the token file '%s' is for the lock '%s%s', so it stays as it is: name "
                          "another file, or remove it",
-                         path, there.prefix, there.name);
-    if (!is_same_or_unnamed_store(mine, &there))
+                         path, there->prefix, there->name);
+    if (!is_same_or_unnamed_store(mine, there))
         return error_set(why, FAILED, EXIT_DATA,
                          "the token file '%s' is for another store, so it stays as it is: name "
                          "another file, or remove it",
@@ -94,7 +92,7 @@ static enum outcome check_old_file_replaceable(int fd, const char *path,
 
 enum outcome tokenfile_check_replaceable(int directory, const char *base, const char *path,
                                          const struct tokenfile *mine, struct error *why) {
-    char token[TOKEN_MAX_BYTES + 1];
+    struct tokenfile there;
     struct stat file;
     enum outcome outcome;
     int fd, error;
@@ -111,7 +109,7 @@ enum outcome tokenfile_check_replaceable(int directory, const char *base, const 
     fd = tokenfile_open_regular(directory, base);
     if (fd < 0)
         return errno == ENOENT ? DONE : tokenfile_explain_unwritable(path, errno, why);
-    outcome = check_old_file_replaceable(fd, path, mine, token, why);
+    outcome = check_old_file_replaceable(fd, path, mine, &there, why);
     close(fd);
     return outcome;
 }
@@ -157,20 +155,34 @@ static enum outcome check_old_token_released(struct tokenfile_tempfile *tempfile
                      tempfile->base);
 }
 
+/* Decides whether the existing file, which `fd` has open under its flock, may be replaced now. */
+static enum outcome check_old_file(struct tokenfile_tempfile *tempfile, int fd,
+                                   const struct tokenfile *mine, struct error *why) {
+    struct tokenfile there = {.bare = false};
+    enum outcome outcome = check_old_file_replaceable(fd, tempfile->base, mine, &there, why);
+
+    if (!*there.token)
+        return outcome;
+    if (tempfile->spares_token)
+        return outcome != DONE || there.bare
+                   ? HELD
+                   : error_set(why, FAILED, EXIT_DATA, TOKENFILE_HAS_OLD_TOKEN);
+    if (outcome == DONE && tempfile->shares && strcmp(there.token, mine->token) != 0)
+        return check_old_token_released(tempfile, there.token, why);
+    return outcome;
+}
+
 /* Makes one attempt to rename the tempfile to its final name. Sets *again if another process has
  * created a file of that name meanwhile. */
 static enum outcome try_replace(struct tokenfile_tempfile *tempfile, const struct tokenfile *mine,
                                 bool *again, struct error *why) {
-    char token[TOKEN_MAX_BYTES + 1] = "";
     enum outcome outcome;
     int fd = -1, error = 0;
 
     *again = false;
     switch (tokenfile_open_locked(tempfile->directory, tempfile->base, &fd)) {
     case OPEN_LOCKED:
-        outcome = check_old_file_replaceable(fd, tempfile->base, mine, token, why);
-        if (outcome == DONE && tempfile->shares && *token && strcmp(token, mine->token) != 0)
-            outcome = check_old_token_released(tempfile, token, why);
+        outcome = check_old_file(tempfile, fd, mine, why);
         if (outcome == DONE && renameat(tempfile->directory, tempfile->temporary,
                                         tempfile->directory, tempfile->base) != 0)
             outcome = tokenfile_explain_unwritable(tempfile->base, errno, why);
