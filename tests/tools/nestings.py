@@ -163,7 +163,7 @@ class NestingTest:
         state = self.lock_status(lock)
         self.expect("the step's lock", line, int(fence),
                     (state if outer_grant else state['last_run'] or {}).get('fence'))
-        if outer_grant and outer_grant.kind != 'token':  # a bare token has no TTL
+        if outer_grant:
             self.expect("the step's TTL", line, ttl, f'{outer_grant.hours}h')
 
     def check_inherited_lock(self, lock):
@@ -178,7 +178,7 @@ class NestingTest:
             self.check_step(f'--token-file "{held.file}"', lock, lock_arguments(lock), held, {0})
         line = f'"$V" run -n -E 9 {lock_arguments(lock)} -- printenv VLOCK_TTL'
         if held and self.rng.random() < 0.5:
-            line = f'"$V" acquire -n -E 9 {lock_arguments(lock)}'
+            line = f'"$V" acquire -t 1h -n -E 9 {lock_arguments(lock)}'
         status, output = self.run_in_shell(line)
         self.expect('run or acquire', line, status, 75 if known else 9 if held else 0)
         # VLOCK_TTL is inherited by any lock with the same name, even in another store.
@@ -193,19 +193,16 @@ class NestingTest:
                     (bool(own), 100 * bool(own)))
         line = f'"$V" reacquire {self.random_lock_arguments(lock)}'
         self.expect('reacquire', line, self.run_in_shell(line)[0] == 0, bool(own))
-        if own and own.kind != 'token':
+        if own:
             hours = before + 100 if own in self.model.supervised else own.hours
             self.expect("reacquire's TTL", line, self.hours_left(lock), hours)
 
     def check_release(self, lock, held):
         own = self.model.find_grant(lock, self.model.own_grants())
-        if own in self.model.supervised and own.kind in ACQUIRE_KINDS:
-            option = '--if-held'  # a plain release would stop the enclosing run, and with it this shell
-        else:
-            option = self.rng.choice(('', '--if-held'))
+        option = self.rng.choice(('', '--if-held'))
         line = f'"$V" release {option} {self.random_lock_arguments(lock)}'
         self.run_in_shell(line)
-        freed = [lock] if own and not (option and own in self.model.supervised) else []
+        freed = [lock] if own and own not in self.model.supervised else []
         self.expect('release', line, [each for each in held if not self.hours_left(each)], freed)
 
     def run_checks(self):
