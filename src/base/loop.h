@@ -83,8 +83,8 @@ struct loop {
 void loop_init(struct loop *loop);
 
 /* Blocks the signals that end a wait or are forwarded to the command (HUP INT QUIT TERM USR1 USR2
- * WINCH CHLD), and passes each one to `on_signal`, with `arg`. If `on_signal` is NULL, the signals
- * are dropped. A signal that is currently ignored, as under nohup, stays ignored unless
+ * ALRM PWR WINCH CHLD), and passes each one to `on_signal`, with `arg`. If `on_signal` is NULL, the
+ * signals are dropped. A signal that is currently ignored, as under nohup, stays ignored unless
  * `catches_ignored` is set. A second call only changes the handler. Returns FAILED with exit status
  * 71 if no descriptor is left, or a system call failed. */
 enum outcome loop_catch_signals(struct loop *loop, loop_on_signal *on_signal, void *arg,

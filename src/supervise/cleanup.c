@@ -284,14 +284,14 @@ void cleanup_after_guard_killed(const struct cleanup *cleanup, const struct guar
     struct messages of_lost = *cleanup->messages;
     const struct lock *lost = NULL;
     int64_t hold_until = state->hold_until;
-    bool is_command_gone = state->tree_gone;
+    bool is_command_gone = state->spares_rest;
     struct error why;
 
     set_run_result(&cleanup->job->result, state);
     cleanup->job->delay_ms = state->delay_ms;
     if (state->hook_pid)
         tree_exclude_child(cleanup->tree, state->hook_pid);
-    if (!state->tree_gone) {
+    if (!is_command_gone) {
         tree_terminate_privileged(cleanup->tree, GUARD_NAME, state->due_ms);
         tree_kill_except(cleanup->tree, GUARD_NAME, state->due_ms);
         is_command_gone = tree_kill(cleanup->tree, clock_after(clock_now_ms(), KILLED_WITHIN_MS));
