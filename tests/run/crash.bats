@@ -10,7 +10,7 @@ export BATS_TEST_NAME_PREFIX
 
 setup_file() {
     start_store "$(store_of_this_file)"
-    ulimit -c 0
+    ulimit -S -c 0
 }
 
 SLEEPS='echo $$ >pid; exec sleep 600'
@@ -43,7 +43,7 @@ start_job() {
     printf '#!/bin/sh\necho ran >>log\n[ -z "$SIGNAL" ] || kill -s "$SIGNAL" $$\n' >bin/sync-orders
     chmod +x bin/sync-orders
     for signal in KILL SEGV; do
-        observe env PATH="$PWD/bin:$PATH" SIGNAL=$signal sh -c "$line '$K' -- sync-orders"
+        observe env PATH="$PWD/bin:$PATH" SIGNAL=$signal sh -c "exec $line '$K' -- sync-orders"
         [ "$status/$output" = $((128 + $(kill -l $signal)))/ ]
         warned_of $signal
         gives 1 -q locked "$K"
@@ -53,13 +53,54 @@ start_job() {
     [ "$(wc -l <log)" = 3 ]
 }
 
-@test "each other fatal signal is named, also with -q, and vlock exits instead of dying of it" {
+@test "each other fatal signal is named, also with -q, and vlock dies of it" {
     for signal in QUIT ILL ABRT BUS FPE USR1 ALRM XCPU XFSZ RTMIN+2; do
         observe env --default-signal python3 -c 'import subprocess, sys; print(subprocess.call(sys.argv[1:]))' \
             env --default-signal "$VLOCK_BIN" run -q "$K" -- sh -c "kill -$(kill -l $signal) \$\$"
-        prints $((128 + $(kill -l $signal)))
+        prints "-$(kill -l $signal)"
         warned_of $signal
     done
+}
+
+# bats test_tags=same
+@test "vlock leaves no core when it dies of its command's signal" {
+    observe env --default-signal python3 -c 'import os, resource, sys
+resource.setrlimit(resource.RLIMIT_CORE, 2 * resource.getrlimit(resource.RLIMIT_CORE)[1:])
+status = os.waitpid(os.spawnvp(os.P_NOWAIT, sys.argv[1], sys.argv[1:]), 0)[1]
+print(os.WTERMSIG(status), os.WCOREDUMP(status))' "$VLOCK_BIN" run "$K" -- sh -c 'ulimit -c 0; kill -QUIT $$'
+    prints '3 False'
+}
+
+# bats test_tags=same
+@test "make removes the target of a killed command, and xargs stops, as without vlock" {
+    printf 'dump:\n\t$(WRAP) sh tool\n' >Makefile
+    echo 'echo half >>dump; kill -KILL $$' >tool
+    for wrap in '' "$VLOCK_BIN run $K --"; do
+        not make WRAP="$wrap"
+        [ ! -e dump ]
+        observe sh -c "seq 3 | xargs -n 1 $wrap sh tool"
+        [ "$status/$(<dump)" = 125/half ]
+        rm dump
+    done
+    is_free "$K"
+}
+
+# bats test_tags=same
+@test "ALRM and PWR reach the command, which keeps its lock" {
+    start_job "$K" -- bash -c 'trap ": >ALRM" ALRM; trap ": >PWR" PWR; echo $$ >pid; while [ -e pid ]; do sleep 0.05; done'
+    for signal in ALRM PWR; do
+        kill -s $signal "$JOB"
+        until_true 30 test -e $signal
+        gives 0 locked "$K"
+    done
+    rm pid
+    ends 0 "$JOB"
+    [ ! -s err ]
+    start_job "$K" -- sh -c "$SLEEPS"
+    kill -ALRM "$JOB"
+    ends 142 "$JOB"
+    [ ! -s err ]
+    is_free "$K"
 }
 
 @test "with --json, the warning is an object" {
@@ -75,7 +116,7 @@ start_job() {
     done
 }
 
-@test "a step, a script and a run inside another run each print the warning once" {
+@test "a step, a script and each of two nested runs print the warning" {
     gives 0 acquire -t 10m --token-file token "$K"
     gives 137 run --token-file token "$K" -- sh -c 'kill -KILL $$'
     warned_of KILL
@@ -88,7 +129,7 @@ start_job() {
 
     for outer in "$K" "$K-outer"; do
         gives 134 run "$outer" -- "$VLOCK_BIN" run --reenter "$K" -- sh -c 'kill -ABRT $$'
-        warned_of ABRT
+        [ "$(grep -c 'the command was killed by signal 6 (Aborted)$' <<<"$stderr")" = 2 ]
     done
 }
 

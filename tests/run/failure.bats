@@ -123,7 +123,7 @@ await_waiters() { until_true 30 shows "$K" ".waiting == $1" || is_so "$K" false;
     gives 0 break --yes "$K"
     goes 79 A
     has err.A 'the lock is not paused'
-    gives 3 run -n "${PAUSE_OPTION[@]}" "$K" -- sh -c '"$0" release "$VLOCK_NAME"; exit 3' "$VLOCK_BIN"
+    gives 3 run -n "${PAUSE_OPTION[@]}" "$K" -- sh -c '"$0" release --token "$VLOCK_TOKEN" "$VLOCK_NAME"; exit 3' "$VLOCK_BIN"
     says 'the lock is not paused'
     is_so "$K" '.held | not'
 }

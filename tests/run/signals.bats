@@ -175,13 +175,13 @@ while not os.path.exists("there"):
 end = time.time() + 200
 while vlock.poll() is None and time.time() < end:
     vlock.send_signal(signal.SIGTERM)
-sys.exit(vlock.poll() if vlock.poll() is not None else 99)
+print(vlock.poll())
 PY
     find_python
     for _ in 1 2 3; do
         rm -f there
         observe "$PYTHON" stream.py "$VLOCK_BIN" run -t 10s "$K" -- sh -c ': >there; exec sleep 300'
-        [ "$status" -eq 143 ]
+        prints -15
         is_free "$K"
     done
 }
