@@ -9,8 +9,8 @@
 //           only when all legs have ended, so another leg that waits for the grant waits in vain.
 "use strict";
 
-const { digest, vlock } = require("./lib.js");
-const { look, releaseWith, survey } = require("./run.js");
+const { digest } = require("./lib.js");
+const { acquireWith, look, releaseWith, survey } = require("./run.js");
 
 const BUSY = 75;
 const IN_USE = "in-use", LEG = "leg";
@@ -26,10 +26,10 @@ const tokenOf = ({ id }, value) => `vl1:${id}:0:1:${value}:github-actions`;
 
 // Returns whether the flag was not set before, and is set now.
 async function set(flags, kind, value, ttl) {
-    const args = ["acquire", "-qn", `-E${BUSY}`, `--ttl=${ttl}`, "--token-env=FLAG", "--",
-                  nameOf(flags, kind)];
+    const { status } = await acquireWith(flags.settings, nameOf(flags, kind), tokenOf(flags, value),
+                                         "-q", `-E${BUSY}`, `--ttl=${ttl}`);
 
-    return (await vlock({ ...flags.settings, FLAG: tokenOf(flags, value) }, args)).status === 0;
+    return status === 0;
 }
 
 async function read(flags, kind) {

@@ -32,6 +32,11 @@ function digest(...values) {
     return createHash("sha256").update(JSON.stringify(values)).digest("hex").slice(0, 32);
 }
 
+// Returns a digest of the token in the file, by which post.js recognizes the grant of main.js.
+function grantIn(tokenFile) {
+    return digest(/\ntoken=([^\n]*)/.exec(readFileSync(tokenFile, "utf8"))?.[1]);
+}
+
 // Returns `text` without anything that the runner would obey. The runner takes `##[...]` for a
 // command wherever it stands in a line, and the note of a holder can be anybody's text.
 function harmless(text) {
@@ -126,6 +131,6 @@ function vlock(settings, args, started = () => {}) {
 }
 
 module.exports = {
-    annotate, caFile, digest, environment, fail, mask, nameIn, say, settingsFile, settingsOfStep,
-    useProgram, vlock,
+    annotate, caFile, digest, environment, fail, grantIn, mask, nameIn, say, settingsFile,
+    settingsOfStep, useProgram, vlock,
 };

@@ -148,8 +148,7 @@ advised_trap() { sed -n 's/.*make `\(trap [^`]*\)` the first.*/\1/p' "$TESTS/../
     prepare_job
     for shell in sh bash; do
         {
-            recipe 'A lock for a part of a script' | sed "1s/sh/$shell/; /^file=/q"
-            recipe 'Time to clean up after a cancel' | sed 1q
+            recipe 'A lock for a part of a script' | sed "1s/sh/$shell/; /^vlock acquire/q"
             advised_trap
             recipe 'A lock for a part of a script' | sed '1,/^vlock acquire/d'
         } | install /dev/stdin deploy.sh

@@ -154,7 +154,7 @@ run_as_operator() {
 # mtime, by which cron detects a change.
 install_crontab() {
     {
-        recipe 'Every 15 minutes, on many hosts' | sed 2q
+        recipe 'Every 15 minutes, on many hosts' | sed 1q
         recipe 'A nightly job with three tries' | sed "$1"
         recipe 'One alert for all jobs, by mail'
     } >table

@@ -504,10 +504,10 @@ run_pipeline_job() {
     is_free staging
 }
 
-@test "gitlab: with a lock over several jobs, the VLOCK_PAUSE_* variables cause a warning and no pause" {
+@test "gitlab: with a lock over several jobs, each job refuses the VLOCK_PAUSE_* variables" {
     for variable in VLOCK_PAUSE_UNLESS_DONE=1d VLOCK_PAUSE_ON_FAILURE=true; do
         for name in lock deploy unlock; do
-            run_pipeline_job 1 0 $name VLOCK_NAME="$K" $variable
+            run_pipeline_job 1 64 $name VLOCK_NAME="$K" $variable
             says 'neither VLOCK_PAUSE_UNLESS_DONE nor VLOCK_PAUSE_ON_FAILURE applies'
         done
         is_free "$K"
