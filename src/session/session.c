@@ -50,6 +50,7 @@ static void enter_closing_stage(struct session *s) {
     if (s->stage == SESSION_CLOSING)
         return;
     s->stage = SESSION_CLOSING;
+    s->set->store->is_ending = true; /* the time that is left is needed for the releases */
     s->close_by_ms = clock_after(clock_now_ms(), s->set->connect->reply_timeout_ms);
     session_wind_down(s);
 }

@@ -1,5 +1,5 @@
 /* stages.c - runs a request that needs several scripts. Each script is a stage, with its own
- * attempts and, with --min-replicas, its own barrier. Only the last stage answers the request.
+ * attempts and its own barrier. Only the last stage answers the request.
  * There are three such cases.
  *
  * Renewing a share during a slot migration. Its lease is stored in three keys, and a script runs
