@@ -110,22 +110,33 @@ close_connections() {
     all_end 0
 }
 
-@test "a lost query is repeated long before the resolver would do that" {
-    use_name_server silence
-    start run "$VLOCK_BIN" run -q -w 25s "$K" -- true
-    until_true 30 has ns/asked db.test
-    answer_with 127.0.0.1
+@test "a slow lookup is not repeated while it runs" {
+    [ "$STORE" = valkey ] || skip 'one server shows it'
+    use_name_server after=3 127.0.0.1
+    start run "$VLOCK_BIN" run -q -n "$K" -- true
     all_end 0
+    [ "$(grep -cx 'db.test 1' ns/asked)" -eq 1 ]
 }
 
-@test "a repeated lookup that fails does not end the first one" {
-    [ "$STORE" = valkey ] || skip 'one server shows it'
-    use_name_server after=6 127.0.0.1
-    start run "$VLOCK_BIN" run -n "$K" -- true
-    until_true 30 grep -qx 'db.test 1' ns/asked
-    until_true 30 grep -qx 'db.test 28' ns/asked
-    answer_with servfail
+# A thread that is in getaddrinfo() at the fork may hold a mutex, which nobody unlocks in the keeper.
+@test "a keeper is forked from a process without threads, leaves a dead name's lookup behind, and looks names up again" {
+    strace -o /dev/null true || skip 'strace cannot trace here'
+    use_name_server 127.0.0.1
+    background sleep 1000
+    script=$!
+    url=$STORE_URL
+    [ "$STORE" = valkey ] || url=${url/127.0.0.1/cut.test}
+    start acquire env ASAN_OPTIONS=detect_leaks=0 strace -o calls -e trace=clone,clone3,fork \
+        "$VLOCK_BIN" -u "${url//127.0.0.1/db.test}" acquire -q -t 1h --keep-alive="$script" --token-file token "$K"
     all_end 0
+    grep -E 'clone|fork' calls
+    not grep CLONE_THREAD calls
+    [ "$(own_pgrep -x "${VLOCK_BIN##*/}")" = '' ]
+    : >ns/asked
+    close_connections
+    kill "$script"
+    until_true 30 is_free "$K"
+    end_keepers
 }
 
 @test "a keeper renews at the address that its acquire has found" {
