@@ -20,9 +20,10 @@ struct hello_command {
 };
 
 /* Writes the commands of the greeting into `out`. Returns their number, 0 to HELLO_COMMANDS. Pass
- * `without_hello` for a server that does not support HELLO. */
-unsigned hello_build_commands(const struct connect_options *connect, bool without_hello,
-                              struct hello_command out[HELLO_COMMANDS]);
+ * `without_hello` for a server that does not support HELLO. `password` is NULL for that of
+ * `connect`. */
+unsigned hello_build_commands(const struct connect_options *connect, const char *password,
+                              bool without_hello, struct hello_command out[HELLO_COMMANDS]);
 
 /* Returns true if there is a user or a password to log in with. */
 bool hello_has_credentials(const struct connect_options *connect);

@@ -122,6 +122,48 @@ all_clients_keep_working() {
     all_clients_keep_working
 }
 
+@test "clients keep their locks if the password file changes before the server does, even twice" {
+    use_password_file
+    start_all_kinds_of_client
+    for password in mistyped second; do
+        echo $password >token.new && mv token.new token
+        cli client kill user app
+        for name in "$K" "$K-kept" "$K-session"; do holder_restores_lease "$name"; done
+    done
+    rotate_server_password
+    all_clients_keep_working
+}
+
+# log_in_by PASSWORD PORT...: these servers of the rig accept only this password of `app`, and close its connections.
+log_in_by() {
+    for port in "${@:2}"; do
+        rig on "$port" acl setuser app reset on ">$1" '~*' '&*' +@all
+        rig on "$port" client kill user app
+    done
+}
+
+@test "a session and its release go on while the members of a quorum, or Sentinels and primary, know different passwords" {
+    unset VLOCK_CACERT
+    export VLOCK_USER=app VLOCK_PASSWORD_FILE=token VLOCK_SENTINEL_USER=app VLOCK_SENTINEL_PASSWORD_FILE=token
+    for topology in quorum sentinel; do
+        start_rig $topology
+        use_rig
+        mapfile -t ports < <(rig nodes; [ $topology = quorum ] || rig sentinels)
+        echo first >token
+        log_in_by first "${ports[@]}"
+        session -t 10m
+        asks 0 acquired acquire "$K"
+        update_password_file
+        log_in_by first "${ports[@]}"
+        log_in_by second "${ports[-1]}"
+        asks 0 acquired acquire -w 10m "$K-2"
+        log_in_by first "${ports[@]}"
+        asks 0 released release "$K"
+        hangs_up 0
+        stop_rig
+    done
+}
+
 rotate_password_and_kill_guard() {
     use_password_file
     supervised "$VLOCK_BIN" run --connect-timeout 30s -t 10m "$K" -- sh -c ': >there; exec sleep 300'
