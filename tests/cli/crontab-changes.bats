@@ -363,7 +363,7 @@ print_line_in_each_form() {
     done
 }
 
-@test "two jobs that lock the same file get a warning, and are converted as usual" {
+@test "two jobs that lock the same file fail the conversion, whose output can be edited" {
     OPTIONS=-q first='@daily flock /run/a.lock flock ~/b.lock run-one full'
     convert_lines 0 "$first"
     converted=$output
@@ -374,15 +374,59 @@ print_line_in_each_form() {
         convert_lines 0 "@hourly $command"
         [ -z "$stderr" ]
         alone=$output
-        convert_lines 0 "$first" "@hourly $command"
+        convert_lines 65 "$first" "@hourly $command"
         prints "$converted"$'\n'"$alone"
         says 'line 2: it shares the file of flock' 'with line 1,' ' -l'
-        convert_lines 0 "$output"
+        convert_lines 65 "$output"
         says 'line 2: it shares the file of flock'
     done
     grep -Fx "## $(cut -d "'" -f 2 <<<"$stderr")" "$TESTS/../docs/cron.md"
-    OPTIONS='-q --system' convert_lines 0 '@daily ann flock /a b # vlock: each host' '@daily bob flock /a c'
+    OPTIONS='-q --system' convert_lines 65 '@daily ann flock /a b # vlock: each host' '@daily bob flock /a c'
     says 'line 2: it shares the file of flock'
+}
+
+@test "only a lock that both jobs take replaces their common file" {
+    OPTIONS=-q
+    convert_lines 65 '@daily flock /a '{b,c}
+    first=${lines[0]/ -n -E 0 / -l disk } second=${lines[1]}
+    for lock in '-l disk' "-l 'disk'" '-l other -ldisk' --lock=disk '--lock disk'; do
+        convert_lines 0 "$first" "${second/ -n -E 0 / $lock }"
+    done
+    convert_lines 0 "$first" '@daily vlock run -q disk -- flock /a c'
+    for line in "$second" "${second/ -n -E 0 / -l other }" '@daily flock /a c -l disk # vlock: each host'; do
+        convert_lines 65 "$first" "$line"
+        says 'line 2: it shares the file'
+    done
+}
+
+@test "a job with its own lock wrapper stops with its lock, unless a mark lets it overlap" {
+    OPTIONS=-q
+    for command in '/usr/bin/flock -n /a job' 'flock /run/$(hostname) job' "sh -c '(flock -n 9 || exit; job) 9>f'" \
+        'run-one job' 'setlock -n f job' 'flock -n f php artisan schedule:run'; do
+        convert_lines 0 "@daily $command"
+        [[ $output == *' --on-lost stop --hide-store '* ]]
+        converted=$output
+        convert_lines 0 "$converted"
+        [ "$output$stderr" = "$converted" ]
+        OPTIONS=--undo convert_lines 0 "$converted"
+        prints "@daily $command"
+        convert_lines 0 "$converted # vlock: overlap"
+        [[ $output == *' --overlap '* ]]
+    done
+    convert_lines 0 '@daily job >flock # no flock'
+    [[ $output == *' --on-lost stop-if-taken '* ]]
+}
+
+@test "a stored line with flock is made to stop with its lock and keeps its name, or is an error if it was edited" {
+    line() { echo "@daily /bin/vlock run $1 --leave-children --on-lost $2 -u local: --once '@daily' mine -c 'flock f job'"; }
+    for stored in 'stop-if-taken --hide-store' 'stop-if-taken --on-lost=warn' warn; do
+        convert_lines 0 "$(line '-n -E 0' "$stored")"
+        prints "$(line '-n -E 0' 'stop --hide-store')"
+        says 'it stops with its lock now'
+    done
+    convert_lines 65 "$(line '-l disk' 'stop-if-taken --hide-store')"
+    says 'line 1: it has been edited' '--on-lost stop'
+    convert_lines 0 "$(line '-l disk' 'stop --hide-store')"
 }
 
 @test "jobs get no warning about flock if their files differ, or if none of them is converted" {
@@ -391,16 +435,16 @@ print_line_in_each_form() {
         '@daily flock /g '{a,b}' # vlock: each host' '@daily flock'{,' -n',' 9'} '@daily run-one php '{a,b} \
         '@daily flock -w $WAIT /'{h,i}' job' '@daily flock /run/$(hostname)/'{a,b}' job'
     [ -z "$stderr" ]
-    convert_lines 0 '@daily flock /a '{b,c}
+    convert_lines 65 '@daily flock /a '{b,c}
     OPTIONS='-q --undo' convert_lines 0 "$output"
     [ -z "$stderr" ]
 }
 
-@test "with the advised -l, jobs that shared a flock file hold a common lock, and the warning ends" {
+@test "with the advised -l, jobs that shared a flock file hold a common lock, and the error ends" {
     unset VLOCK_RESTART_GRACE
     store=local:$PWD/locks
     echo "'$VLOCK_BIN' -u '$store' locked disk && echo \$1" >job
-    gives 0 crontab -u "$store" < <(printf '%s\n' '@daily flock file sh job '{a,b})
+    gives 65 crontab -u "$store" < <(printf '%s\n' '@daily flock file sh job '{a,b})
     edited=$(sed '1s/ -n -E 0 / -q -l disk /; 2s/ -n -E 0 / -q -w 10s -E 0 -l disk /' <<<"$output")
     gives 0 crontab -q -u "$store" <<<"$edited"
     [ "$output$stderr" = "$edited" ]
@@ -414,7 +458,7 @@ print_line_in_each_form() {
     mkdir bin
     printf '#!/bin/sh\n"%s" -u "%s" locked disk || echo "slept $1"\n' "$VLOCK_BIN" "$store" >bin/sleep
     chmod +x bin/sleep
-    gives 0 crontab -u "$store" < <(printf '%s\n' '@daily sleep '{15,30}'; flock -n file echo ran')
+    gives 65 crontab -u "$store" < <(printf '%s\n' '@daily sleep '{15,30}'; flock -n file echo ran')
     says 'put any sleep in front of vlock'
     edited=$(sed -E "s/ -n -E 0 / -q -w 10m -E 0 -l disk /; s/^@daily (.* -c ')(sleep ..; )/@daily \2\1/" <<<"$output")
     observe env LOGNAME=ann PATH="$PWD/bin:$PATH" sh -c "${edited//@daily s/s}"

@@ -24,6 +24,9 @@ bool crontab_is_framework_scheduler(const char *command);
  * writes a name for that maintenance to `task`. */
 bool crontab_find_per_host_maintenance(const char *command, char task[CRONTAB_TASK_BYTES]);
 
+/* Returns true if `command` seems to call flock(1) or a similar wrapper, for whichever file. */
+bool crontab_has_lock_wrapper(const char *command);
+
 /* Writes a hash for each file that `line` locks with flock(1) or a similar wrapper. */
 void crontab_find_lock_files(const char *line, uint64_t files[CRONTAB_LOCK_FILES_MAX]);
 

@@ -11,6 +11,8 @@
 
 #include "cli/crontab/command.h"
 
+enum { CRONTAB_LOCKS_MAX = 8 };
+
 struct crontab_edits {
     /* Hashes, to compare two lines. */
     uint64_t lock;       /* NAME, and the options that select its store and prefix */
@@ -20,12 +22,21 @@ struct crontab_edits {
     /* True if a part of the line outside the vlock call runs a program or truncates a file. That
      * happens even on a host that skips the job. */
     bool runs_outside;
-    bool has_only_own_lock;                          /* the line is converted, and has no -l */
-    uint64_t lock_files[CRONTAB_LOCK_FILES_MAX + 1]; /* of crontab_find_lock_files(), then 0 */
+    bool is_converted;
+    /* The locks of the line's first `vlock run`, also of a hand-written one. */
+    uint64_t name, further_locks[CRONTAB_LOCKS_MAX + 1]; /* NAME; those of -l, then 0 */
+    uint64_t lock_files[CRONTAB_LOCK_FILES_MAX + 1];     /* of crontab_find_lock_files(), then 0 */
 };
 
 /* Fills *edits from `raw_line`. Returns false if the line does not have the format above. With
  * `system`, the line has a USER field. */
 bool crontab_edits_read(const char *raw_line, bool system, struct crontab_edits *edits);
+
+/* Fills in `lock_files`, `name` and `further_locks` from the line of any job. */
+void crontab_edits_find_locks(const char *line, struct crontab_edits *edits);
+
+/* Returns true if only a lock file keeps two jobs apart, and one of them may run on any host. */
+bool crontab_edits_depend_on_same_file(const struct crontab_edits *a,
+                                       const struct crontab_edits *b);
 
 #endif

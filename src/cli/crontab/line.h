@@ -22,9 +22,12 @@
 /* Which options of `vlock run` a converted line has in the place of FORM. */
 enum crontab_form {
     CRONTAB_FORM_LOCKS, /* the job holds its lock while it runs */
+    /* As above, and the job is also stopped if an outage outlasts its lease. This is for a job with
+     * flock(1) or a similar wrapper, which must never overlap itself. */
+    CRONTAB_FORM_STOPS,
     /* --overlap: the job is marked as started for this period, and runs without the lock. */
     CRONTAB_FORM_OVERLAPS,
-    /* The options that vlock 1.1.0 wrote, with which `vlock stop` does not end the job. */
+    /* --on-lost warn, which is only read: `vlock stop` does not end such a job. */
     CRONTAB_FORM_OLD
 };
 
@@ -38,7 +41,7 @@ struct crontab_line {
      * is no longer recognised. */
     const char *tail;
     enum crontab_form form;
-    bool hides_store; /* the line has --hide-store, which vlock 1.1.0 and 1.2.0 did not write */
+    bool hides_store; /* the line has --hide-store, which some stored lines lack */
     char once[CRONTAB_LINE_MAX + 1];
     /* The job's command, without its quotes. Empty if the end of the line was not recognised. */
     char command[CRONTAB_LINE_MAX + 1];
@@ -54,7 +57,7 @@ void crontab_line_write(FILE *to, const char *raw_line, const struct crontab_job
 bool crontab_line_read(const char *raw_line, struct crontab_line *line);
 
 /* Fallback for a line that crontab_line_read() rejects: returns true if the line was converted and
- * then edited by hand. Fills in only `once` and `hides_store`. */
+ * then edited by hand. Fills in only `form`, `once` and `hides_store`. */
 bool crontab_line_read_edited(const char *raw_line, struct crontab_line *line);
 
 /* Returns true if `raw_line` contains the options that any release of `vlock crontab` has written,
@@ -80,7 +83,7 @@ bool crontab_line_has_store_options(const struct crontab_line *line, const char 
 const char *crontab_line_once_schedule(const struct crontab_line *line);
 
 /* Writes an updated copy of the already converted `raw_line`. `form` selects its `vlock run`
- * options (with or without --overlap), and `once` is the new value of --once. Adds --hide-store if
+ * options, and `once` is the new value of --once. Adds --hide-store if
  * it is missing. */
 void crontab_line_rewrite(FILE *to, const char *raw_line, const struct crontab_line *line,
                           enum crontab_form form, const char *once);
