@@ -1,7 +1,7 @@
 /* conflicts.h - mutually exclusive options.
  *
- * Any two options either both take effect, are rejected here, or cause a warning
- * (cli/acquire/option_deps.h). A pair that an earlier release accepted is never rejected.
+ * Any two options either both take effect, or are rejected here. Only a pair that cannot change who
+ * holds the lock may get a warning instead (cli/acquire/option_deps.h).
  * tests/run/pairs.bats lists the expected result for every pair. */
 #ifndef VLOCK_CONF_CONFLICTS_H
 #define VLOCK_CONF_CONFLICTS_H
