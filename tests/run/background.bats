@@ -74,7 +74,7 @@ was_stopped() { is_no_more "$(<"$1.pid")" && [ ! -e "$1.done" ]; }
 finish() {
     touch end
     until_true 30 nothing_lives
-    [ ! -e token ] || "$VLOCK_BIN" -q release --if-held --token-file token "$K" || :
+    [ ! -e token ] || "$VLOCK_BIN" -q release --token-file token "$K" || :
     rm -f token
     until_true 30 is_free "$K"
 }
@@ -164,14 +164,18 @@ SHAPES=(
     [ "$output/$stderr" = 1000/ ]
 }
 
-@test "the success of --once, the rest of --hold-for and a share all follow the wait" {
-    start_wait run --once 1d --hold-for 1ms
+@test "the success of --once, the end of --hold-for and the release of a share follow the wait" {
+    start_wait run --once 1d
     gives 0 locked "$K"
     gives 0 status --json "$K"
     jq -e '.last_success == null' <<<"$output"
     finish
     ends 0 "$MAIN"
     last_run_is 'done'
+    start_wait run --hold-for 1ms
+    gives 0 locked "$K"
+    finish
+    ends 0 "$MAIN"
     start_wait run --shared
     gives 75 run -n "$K" -- true
     gives 0 run -n --shared "$K" -- true
