@@ -32,6 +32,7 @@ release() { vlock release "${named[@]}" "$K"; }
 [ "$2" = keeper ] || { trap release EXIT && trap 'exit 1' HUP INT TERM; }
 env --default-signal "$VLOCK_BIN" run --owned "${named[@]}" "$K" -- bash ../tool &
 step=$!
+echo $step >step
 until [ -s order ]; do sleep 0.05; done
 . ./order
 SH
@@ -71,6 +72,8 @@ ends_alike() {
         background setsid bash ../deploy $carrier "$1"
         SCRIPT=$!
         until_true 30 has log began
+        until_true 30 test -s step
+        await_monitoring "$(<step)"
         second_copy "$K" "$VLOCK_BIN" run -q "$K" -c 'echo next >>log'
         "${@:2}"
         until_true 30 has log signal

@@ -28,7 +28,7 @@ int main(void) {
     check(recorded_ttl_ms(TOKEN, TTL_MAX_MS) > 1000000 * day_ms,
           "the longest TTL does not wrap around");
     check(!recorded_ttl_ms(TOKEN, TTL_NONE), "a lock without expiry has no terms");
-    check(!recorded_ttl_ms("chosen", 1000), "a token that the user chose has no terms");
+    check(recorded_ttl_ms("chosen", 1000) == 1000, "a token that the user chose has a TTL too");
     check(!grant_terms_read(ID, TOKEN).ttl_ms && !grant_terms_read("", TOKEN).ttl_ms,
           "a random or missing id has no terms");
     grant_terms_write(id, TOKEN, (struct grant_terms){.ttl_ms = 600000, .is_exclusive = true});
@@ -36,5 +36,8 @@ int main(void) {
           "the id has the format of docs/contributing/formats.md");
     check(grant_terms_read(id, TOKEN).is_exclusive, "the terms tell an exclusive lock");
     check(!grant_terms_read(id, OTHER).ttl_ms, "another token finds no terms in the id");
+    grant_terms_write(id, "chosen", (struct grant_terms){.ttl_ms = 1000, .is_exclusive = true});
+    check(!grant_terms_read(id, "chosen").is_exclusive,
+          "a chosen token's terms allow no recovery, because a foreign client may have had it");
     return check_done();
 }

@@ -1,6 +1,6 @@
 /* keys_test.c - any bytes as the content of a token file. What must hold: what is read has a token,
- * and a name and a TTL unless it is the token alone; written again, it is read as the same; what is
- * refused has a reason. */
+ * and a name unless it is the token alone; if it has a TTL and is written again, it is read as the
+ * same; what is refused has a reason. */
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
@@ -34,9 +34,9 @@ static void take(const char *bytes, size_t length) {
     load = tokenfile_parse(text, length, &found, &fault);
     if (load == LOAD_MALFORMED ? !fault : load != LOAD_GOOD && length > 0)
         wrong = "what is refused has no reason";
-    if (load == LOAD_GOOD && (!*found.token || (!found.bare && (!*found.name || found.ttl_ms < 1))))
+    if (load == LOAD_GOOD && (!*found.token || (!found.bare && (!*found.name || found.ttl_ms < 0))))
         wrong = "something is missing in what was read";
-    if (load == LOAD_GOOD && !found.bare && !comes_back(&found))
+    if (load == LOAD_GOOD && found.ttl_ms && !comes_back(&found))
         wrong = "what was read is not written as the same";
     free(text);
 }
