@@ -52,10 +52,14 @@ local function history_of(lock)
   -- Deletes the job history and the event log. Current holders can still record their results.
   function history.forget()
     -- Touch the key of a held lock, so that its steps notice that the serial is gone (watch.c).
-    local left_ms = try('HGET', keys.fences, 'serial') and try('PTTL', keys.lock)
+    local left_ms = keys.has_serial and try('PTTL', keys.lock)
     if left_ms and left_ms > 0 then try('PEXPIRE', keys.lock, digits(left_ms)) end
     keys.write(call, 'HDEL', 'success', 'once', 'until', 'period', 'plan', 'rested', 'serial',
                'skips', 'skipped')
+    if keys.has_serial then -- the hash expires again, but outlasts a pause
+      keys.kept, keys.has_serial = digits(KEPT + math.min(math.max(left_ms or 0, 0), LONGEST_MS)), nil
+      keys.write(try, 'PEXPIRE', keys.kept)
+    end
     for _, field in ipairs({'result', 'behind', 'newest', 'outrun', 'died', 'when'}) do
       long_strings.delete(field)
     end
