@@ -237,10 +237,6 @@ void acquisition_end_wait(struct acquisition *acq, enum outcome outcome, int64_t
     text_copy(acq->holder.holder, sizeof acq->holder.holder, lock->token, strlen(lock->token));
     record_wait_for_other_locks(acq);
     warn_of_foreign_keys(acq);
-    if (acq->holder.result.unrecorded && acq->plan.job.has_serial)
-        message_warning(acq->plan.messages,
-                        "the store could not keep the serial, so an older build may "
-                        "run after this one: see 'vlock doctor'");
     if (progress->has_printed) /* progress_end() has printed the duration */
         message_event(acq->plan.messages, "fence %llu", (unsigned long long)lock->fence);
     else

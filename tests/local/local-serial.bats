@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# In a directory, a raised --serial is on the disk before the work begins, and a slow disk delays nobody else.
+# In a directory, a raised --serial or a pause is on the disk before the work begins, and a slow disk delays nobody else.
 # shellcheck disable=SC2016 # an inner shell expands the quoted code
 
 load ../lib/helpers
@@ -124,9 +124,37 @@ block_in_sync() {
     has err 'if it was acquired after all'
 }
 
-@test "if the sync fails, the command runs with a warning" {
+@test "if the sync fails, nothing is granted, and the next attempt syncs again" {
     touch broken
-    on_test_disk observe run --serial 1 "$K" -- echo ran
-    [ "$status/$output" = 0/ran ]
-    says 'could not keep the serial'
+    for option in --serial=1 --pause-unless-done=1h; do
+        on_test_disk observe run $option "$K" -- echo ran
+        [ "$status/$output" = 73/ ]
+        says 'to the disk of' 'Input/output error'
+        gives 1 locked "$K"
+    done
+    on_test_disk observe pause --for 1h "$K-paused"
+    [ "$status" -eq 73 ]
+    rm broken syncs
+    on_test_disk observe run --serial 1 "$K" -- cat syncs
+    [ "$status/$(xargs <<<"$output")" = '0/file directory' ]
+}
+
+@test "if the serial cannot be saved, the run exits with 73, and the lock goes to the next waiter" {
+    unshare -m true 2>/dev/null || skip 'only root can mount a small disk'
+    mkdir disk
+    observe unshare -m sh -ec 'mount -t tmpfs -o size=256k none disk
+        export VLOCK_URL=local:$PWD/disk/locks
+        waiting() { until "$VLOCK_BIN" status --json job | grep -q "\"waiting\":$1"; do sleep 0.1; done; }
+        token=$("$VLOCK_BIN" acquire -t 1h job)
+        { "$VLOCK_BIN" run --serial 42 job -- echo 42 || echo $? >refused; } &
+        waiting 1
+        "$VLOCK_BIN" run job -- echo next &
+        waiting 2
+        cat /dev/zero >disk/filler || :
+        "$VLOCK_BIN" release --token "$token" job
+        wait
+        rm disk/filler
+        "$VLOCK_BIN" run -n --serial 42 job -- echo 42'
+    [ "$(<refused)/$(xargs <<<"$output")" = '73/next 42' ]
+    says 'cannot save the serial' 'free some space'
 }

@@ -1,7 +1,7 @@
 /* eventfile.h - the file that stores the events of a lock for `vlock history` (store/events.h).
  *
  * Its name is `.events-` followed by the name of the lock file, and the lock file's flock protects
- * it. Older vlock versions ignore it. It contains text, possibly followed by NUL bytes:
+ * it. It contains text, possibly followed by NUL bytes:
  *
  *     CHECKSUM SEEN DROPPED    in hex, 16 digits each; the checksum is of the rest of the text
  *     a line for each event, the newest first

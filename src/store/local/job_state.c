@@ -49,8 +49,8 @@ struct base_section {
 
 struct extension_section {
     struct head head;
-    /* Copies of fields of the base section, which reveal whether an older vlock has rewritten only
-     * that section. `latest_id` is a text_hash(). */
+    /* Copies of fields of the base section, which reveal whether that section is newer than
+     * this one. `latest_id` is a text_hash(). */
     uint64_t fence, skips, latest_id;
     int64_t held_back_ms, superseded_ms, died_since_ms;
     uint64_t preempted_fence, reported_fence, lapsed_fence;
@@ -70,7 +70,7 @@ _Static_assert(sizeof(struct base_section) == 176 && sizeof(struct extension_sec
                "there is no padding");
 _Static_assert(sizeof(struct base_section) + (size_t)BASE_NAMES * TOKEN_MAX_BYTES <=
                    JOB_STATE_BYTES,
-               "the longest names of 0.2.0 fit");
+               "the longest names of the base section fit");
 _Static_assert(2 * TOKEN_MAX_BYTES <= NAMES_BYTES, "the names of a result fit");
 
 void job_state_redact_token(const char *token, char name[TOKEN_MAX_BYTES + 1]) {
@@ -288,7 +288,7 @@ static bool extension_fields_are_valid(const struct extension_section *extension
            extension->head.checksum == extension_section_checksum(bytes, names);
 }
 
-/* Decodes the fields that were added after vlock 0.2.0. Call it after decode_base_fields(). FIFO
+/* Decodes the extension section. Call it after decode_base_fields(). FIFO
  * names are validated, because they become part of a file name. */
 static bool decode_extension_fields(const char *bytes, struct job_state *out) {
     char *const names[NAMES] = NAMES_OF(out);

@@ -3,7 +3,7 @@
  *
  * The job state is stored in each record slot (record.h), after the space for the longest record.
  * One write changes both, so a result is recorded atomically with the release of the lock, and
- * needs no extra disk space. It has two sections; vlock 0.2.0 knows only the base:
+ * needs no extra disk space. It has two sections:
  *
  *     base       head; numbers, outcome, id; the names of the result and the latest waiter
  *     extension  four more names; head; numbers. It ends where the slot ends
@@ -13,10 +13,10 @@
  * native byte order, and include the lengths of the names. If the names do not fit, their notes are
  * truncated, except in the two names of the result.
  *
- * An older vlock does not overwrite the bytes of a slot that it does not know. So for each section
+ * A stored slot may lack either section, or have one from an earlier write. So for each section
  * we use the valid copy with the higher sequence number, from either slot. The extension repeats
- * some numbers of the base, so that we can detect which of its fields are stale after a write by
- * 0.2.0. Who holds the lock never depends on the job state. A section that is damaged or in an
+ * some numbers of the base, so that we can detect which of its fields are stale if the base is
+ * newer. Who holds the lock never depends on the job state. A section that is damaged or in an
  * unknown format is treated as absent. */
 #ifndef VLOCK_STORE_LOCAL_JOB_STATE_H
 #define VLOCK_STORE_LOCAL_JOB_STATE_H

@@ -40,8 +40,8 @@
  * process with the token can take it; other processes test whether a write lock would conflict.
  * Each fence has its own byte, because a former holder (after a break, or a release by its own
  * command) may still be alive while the next one holds the lock. The holder of a share locks two
- * bytes, for its own fence and for the group's. An older vlock tests only the group's byte, so it
- * waits while any member of the group is alive. */
+ * bytes, for its own fence and for the group's. If the table of shares is invalid, the group's
+ * byte keeps others out while any member of the group is alive. */
 #ifndef VLOCK_STORE_LOCAL_LOCKFILE_H
 #define VLOCK_STORE_LOCAL_LOCKFILE_H
 

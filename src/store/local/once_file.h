@@ -11,8 +11,8 @@
  *     extension  checksum (of the rest), magic, numbers, the job state
  *     plan       checksum (of the rest), magic, when its success began, numbers, WHEN
  *
- * vlock 0.3.0 does not touch the plan. 0.2.0 reads and overwrites only the base, and deletes the
- * file after the time stored there. Earlier releases ignore all names that begin with a dot.
+ * A stored file may end after the base or after the extension, and its base may be newer than the
+ * other sections. Each section therefore says to which success it belongs.
  *
  * The flock on the lock file serializes the readers and writers of one key. Writing or deleting the
  * once file also takes a flock on the once file itself, so nothing is written to a file that is
@@ -45,13 +45,14 @@ struct once_file {
 enum outcome once_file_read(const struct directory *dir, const char *key, struct once_file *out,
                             struct error *why);
 
-/* Writes the once file of record->key, including a copy of the record's job state. Does not create
- * a file on a nearly full disk, because lock files need that space. Returns false with errno. */
+/* Writes the once file of record->key, including a copy of the record's job state. On a nearly
+ * full disk, creates a file only for a serial, because lock files need that space. Returns false
+ * with errno. */
 bool once_file_write(const struct directory *dir, const struct record *record,
                      struct once_file *once_file);
 
-/* Syncs the once file of `key`, and its name, which may be new. Returns false on failure. */
-bool once_file_sync(const struct directory *dir, const char *key);
+/* Syncs the contents of the once file of `key`, but not its name. Returns 0 or errno. */
+int once_file_sync(const struct directory *dir, const char *key);
 
 /* Copies the saved job state into a new record, which has no job state and no grant yet. */
 void once_file_restore_job_state(const struct once_file *once_file, struct record *record);
@@ -65,7 +66,7 @@ bool once_file_read_by_name(const struct directory *dir, const char *name,
                             char key[KEY_MAX_BYTES + 1], struct once_file *out);
 
 /* Returns true if the once file must be kept because it can still decline a run: its --once
- * interval has not ended, or it has a serial and was used within JOB_KEPT_MS. Also returns true
+ * interval has not ended, or it has a serial, which only REQ_FORGET ends. Also returns true
  * until JOB_KEPT_MS after a success was due, so that `list --late` sees the job. */
 bool once_file_is_needed(const struct once_file *once_file, int64_t now_ms);
 

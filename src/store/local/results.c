@@ -1,7 +1,7 @@
 /* results.c - records the results, skips and deaths of runs in the job state.
  *
  * The last result is stale if a later grant ended without recording one. To detect that, the record
- * counts all grants, including those by an older vlock. The job state counts the grants that are
+ * counts all grants. The job state counts the grants that are
  * accounted for: those that had ended when the last result was recorded, and later ones under which
  * no command ran. If the difference exceeds the number of current holders without a result, the
  * last result is stale.

@@ -145,7 +145,7 @@ static void test_history_survives_removal_of_lock_file(void) {
           "forget needs no file of the lock, and leaves none");
 }
 
-static void test_success_and_serial_expire_after_36_days(void) {
+static void test_success_expires_after_36_days_but_no_serial(void) {
     check(run_job("k", once_job) && run_job("s", job_with_serial(7)) && age_once_file("k", 40) &&
               age_once_file("s", 40) && reclaim_by(client, CLOCK_NEVER) &&
               count_files(ONCE_FILE_PREFIX "*") == 2,
@@ -157,8 +157,13 @@ static void test_success_and_serial_expire_after_36_days(void) {
               client->answer.declined.serial == 7,
           "a success and a serial stay for 35 days after the last use");
     check(gc_removes_file("s") && age_once_file("k", 37) && age_once_file("s", 37) &&
-              reclaim_by(client, CLOCK_NEVER) && count_files(ONCE_FILE_PREFIX "*") == 0,
-          "a success and a serial are removed 37 days after the last use");
+              reclaim_by(client, CLOCK_NEVER) && count_files(ONCE_FILE_PREFIX "*") == 1,
+          "a success is removed 37 days after the last use");
+    check(age_once_file("s", 4000) && reclaim_by(client, CLOCK_NEVER) &&
+              is_declined("s", job_with_serial(6), DECLINED_SUPERSEDED) &&
+              send_request("s", REQ_FORGET, 0, (struct job){0}) == DONE &&
+              count_files(ONCE_FILE_PREFIX "*") == 0,
+          "a serial stays until it is forgotten");
 }
 
 static void test_scheduled_job_is_kept_36_days_past_due(void) {
@@ -299,12 +304,15 @@ static void test_long_names_are_cut_between_characters(void) {
 }
 
 int main(void) {
-    static void (*const tests[])(void) = {
-        test_history_survives_removal_of_lock_file,  test_success_and_serial_expire_after_36_days,
-        test_scheduled_job_is_kept_36_days_past_due, test_colliding_keys_keep_separate_successes,
-        test_gc_removes_only_unneeded_files,         test_file_stays_until_superseded_waiter_asks,
-        test_run_does_not_supersede_itself,          test_recovered_holder_does_not_count_as_dead,
-        test_long_names_are_cut_between_characters};
+    static void (*const tests[])(void) = {test_history_survives_removal_of_lock_file,
+                                          test_success_expires_after_36_days_but_no_serial,
+                                          test_scheduled_job_is_kept_36_days_past_due,
+                                          test_colliding_keys_keep_separate_successes,
+                                          test_gc_removes_only_unneeded_files,
+                                          test_file_stays_until_superseded_waiter_asks,
+                                          test_run_does_not_supersede_itself,
+                                          test_recovered_holder_does_not_count_as_dead,
+                                          test_long_names_are_cut_between_characters};
 
     signal(SIGPIPE, SIG_IGN);
     local_make(directory);

@@ -1,0 +1,89 @@
+/* reboot.c - decides which grants outlast a reboot, and carries them over to the new boot.
+ *
+ * A reboot ends the grant of a process (a run, a session, a keeper), because it ends the work. A
+ * grant that is meant to last for its time outlasts it: a pause, the lease of a plain acquire, and
+ * that of a run with --hold-for. This file calls such a grant a lease. A step may take the liveness
+ * lock of a lease, so `alive` alone does not tell the two kinds apart. The pause that is attached
+ * to the grant of a process (pauses.c) outlasts a reboot, too.
+ *
+ * A record has a stamp (stamp.h) if anything in it must outlast a reboot. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "store/local/internal.h"
+
+int64_t local_carried_time(const struct local_carry *carry, int64_t at_ms) {
+    int64_t shifted_ms;
+
+    if (at_ms == 0 || __builtin_add_overflow(at_ms, carry->shift_ms, &shifted_ms))
+        return at_ms;
+    return shifted_ms > 0 ? shifted_ms : 1;
+}
+
+struct local_carry local_carry_record(const struct local_store *store, struct record *record) {
+    bool has_rebooted = strcmp(record->host.boot, store->here.boot) != 0;
+    struct local_carry carry = {.has_rebooted = has_rebooted, .has_stamp = true};
+    int64_t wall_ms, now_ms, host_ms, expires_ms;
+
+    if (!*record->token || !stamp_find(record, &carry.stamp) ||
+        (has_rebooted && strcmp(record->host.machine, store->here.machine) != 0))
+        return (struct local_carry){.has_stamp = false};
+    /* In this order, a delay between the two readings cannot shorten the grant. */
+    wall_ms = clock_wall_ms();
+    hostclock_read(&store->clock, &now_ms, &host_ms);
+    carry.shift_ms = stamp_shift_ms(&carry.stamp, has_rebooted, wall_ms, host_ms);
+    expires_ms = local_carried_time(&carry, record->expires_ms);
+    if (has_rebooted && expires_ms != 0 && expires_ms <= host_ms)
+        return (struct local_carry){.has_stamp = false};
+    record->expires_ms = expires_ms;
+    memcpy(record->host.boot, store->here.boot, sizeof record->host.boot);
+    carry.stamp.host_ms += carry.shift_ms;
+    carry.stamp.is_carried = carry.stamp.is_carried || has_rebooted;
+    carry.grant_hash = stamp_hash_grant(record);
+    return carry;
+}
+
+bool local_grant_is_lease(const struct local_txn *txn) {
+    return txn->is_lease || (!txn->record.alive && txn->record.claims == 0);
+}
+
+bool local_outlasts_reboot(const struct local_txn *txn) {
+    if (!txn->held || strcmp(txn->record.host.boot, txn->store->here.boot) != 0)
+        return false;
+    if (!txn->group)
+        return local_grant_is_lease(txn) || local_has_pause(txn);
+    for (unsigned i = 0; i < txn->group->count; i++) {
+        if (shares_is_lease(&txn->group->rows[i]))
+            return true;
+    }
+    return false;
+}
+
+bool local_stamp_is_outdated(const struct local_txn *txn) {
+    const struct local_carry *carry = &txn->carry;
+    const struct stamp *stamp = &carry->stamp;
+
+    if (!local_outlasts_reboot(txn))
+        return false;
+    if (!carry->has_stamp || carry->has_rebooted || carry->shift_ms)
+        return true;
+    if (stamp->is_carried)
+        return txn->ours;
+    /* Has the wall clock been set since the last write? */
+    return llabs((clock_wall_ms() - stamp->wall_ms) - (txn->host_ms - stamp->host_ms)) >=
+           STAMP_SLACK_MS;
+}
+
+void local_stamp_record(const struct local_txn *txn, struct record *stored) {
+    const struct stamp *before = &txn->carry.stamp;
+    struct stamp stamp = {.is_lease = !txn->group && local_grant_is_lease(txn),
+                          .is_carried = before->is_carried && !txn->ours &&
+                                        stamp_hash_grant(stored) == txn->carry.grant_hash};
+    int64_t now_ms;
+
+    hostclock_read(&txn->store->clock, &now_ms, &stamp.host_ms);
+    stamp.wall_ms =
+        stamp.is_carried ? before->wall_ms + (stamp.host_ms - before->host_ms) : clock_wall_ms();
+    stamp_add(stored, &stamp);
+}
