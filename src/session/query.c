@@ -8,7 +8,9 @@
 
 #include "base/clock.h"
 #include "base/text.h"
+#include "conf/plural.h"
 #include "inherit/inherited.h"
+#include "lock/free_wait.h"
 #include "lock/holder.h"
 #include "lock/lock_fsm.h"
 #include "lock/report.h"
@@ -25,7 +27,8 @@ struct query {
     /* This `wait` subscribes to the store's notifications, on behalf of all waits for the same
      * key. */
     bool listens;
-    char text[]; /* the lock's key, and then the token to compare with the holder's */
+    struct free_wait state; /* of a `wait` */
+    char text[];            /* the lock's key, and then the token to compare with the holder's */
 };
 
 #define QUERY_OF(lock_) ((struct query *)((char *)(lock_)-offsetof(struct query, lock)))
@@ -61,7 +64,9 @@ static void send_query(struct session *s, struct query *query) {
     int64_t now_ms = clock_now_ms(), deadline_ms = query->task->deadline_ms;
     int64_t answer_by_ms = connect_deadline_ms(s->set->connect);
 
-    query->request.waits = query->listens;
+    if (query->task->verb == VERB_WAIT)
+        free_wait_fill_request(&query->state, query->task->name, &query->request);
+    query->request.waits = query->listens && query->state.listens;
     query->request.retry.will_wait = query->task->verb == VERB_WAIT && deadline_ms == CLOCK_NEVER;
     query->request.retry.patient =
         now_ms < deadline_ms && (deadline_ms != CLOCK_NEVER || query->replied);
@@ -193,15 +198,12 @@ static bool answer_busy_on_timeout(struct session *s, struct query *query) {
     return true;
 }
 
-static bool wait_is_over(const struct task *task, const struct answer *found) {
-    return found->ttl_ms == 0 || clock_now_ms() >= task->deadline_ms ||
-           inherited_is_enclosing_run(task->name, found->holder);
-}
-
-/* Continues a wait whose lock is held: arranges a wake-up near the deadline and, if no other wait
- * for this lock has done so, subscribes to notifications. */
+/* Continues a wait whose lock is busy: arranges a wake-up near the deadline and, if no other wait
+ * for this lock does so, subscribes to notifications or polls. */
 static void schedule_next_wait_check(struct session *s, struct query *query,
-                                     const struct answer *found) {
+                                     const struct answer *found, enum free_wait_step step) {
+    int64_t wake_ms;
+
     if (!query->replied) {
         query->listens = !find_other_waiter(s, query);
         table_add(&s->waits, &query->by_key);
@@ -209,7 +211,12 @@ static void schedule_next_wait_check(struct session *s, struct query *query,
     query->replied = true;
     query->held_ms = clock_now_ms();
     session_record_holder(query->task, found);
-    store_wake_at(query->lock.at, fsm_last_poll_ms(query->task->deadline_ms, query->held_ms));
+    wake_ms = fsm_last_poll_ms(query->task->deadline_ms, query->held_ms);
+    if (query->listens && step == FREE_WAIT_POLL)
+        wake_ms = clock_earlier(wake_ms, query->held_ms + FREE_WAIT_POLL_MS);
+    store_wake_at(query->lock.at, wake_ms);
+    if (step == FREE_WAIT_POLL)
+        return;
     if (query->request.waits)
         store_listen(query->lock.at, &query->request);
     else if (query->listens) /* resend with `waits` set, which store_listen() requires */
@@ -224,6 +231,30 @@ static void answer_all_waiters_free(struct session *s, struct query *query,
     while ((other = find_other_waiter(s, query)) != NULL)
         answer_query(s, other, EXIT_DONE, "free", found);
     answer_query(s, query, EXIT_DONE, "free", found);
+}
+
+static void on_wait_reply(struct session *s, struct query *query, struct answer found) {
+    struct task *task = query->task;
+    int64_t now_ms = clock_now_ms();
+    enum free_wait_step step = free_wait_on_answer(&query->state, &query->request, &found, now_ms);
+    struct error why;
+
+    if (step == FREE_WAIT_FREE) {
+        answer_all_waiters_free(s, query, &found);
+    } else if (step == FREE_WAIT_UNKNOWN) {
+        refuse_pattern_or_list(task->name, false, &why);
+        free_query(s, query);
+        session_answer_error(s, task, &why);
+    } else if (step == FREE_WAIT_CONFIRM) {
+        send_query(s, query);
+    } else if (now_ms >= task->deadline_ms ||
+               inherited_is_enclosing_run(task->name, found.holder)) {
+        answer_query(s, query, EXIT_BUSY, "busy", &found);
+    } else if (s->stage == SESSION_OPEN) {
+        schedule_next_wait_check(s, query, &found, step);
+    } else {
+        session_query_abort(s, task, EXIT_BUSY, "ending");
+    }
 }
 
 static void on_query_reply(struct session *s, struct query *query, const struct store_event *by) {
@@ -259,14 +290,7 @@ static void on_query_reply(struct session *s, struct query *query, const struct 
         answer_query(s, query, EXIT_DONE, held ? "held" : "free", found);
         return;
     case VERB_WAIT:
-        if (!wait_is_over(task, found) && s->stage == SESSION_OPEN)
-            schedule_next_wait_check(s, query, found);
-        else if (!wait_is_over(task, found))
-            session_query_abort(s, task, EXIT_BUSY, "ending");
-        else if (held)
-            answer_query(s, query, EXIT_BUSY, "busy", found);
-        else
-            answer_all_waiters_free(s, query, found);
+        on_wait_reply(s, query, *found);
         return;
     case VERB_ACQUIRE:
     case VERB_RELEASE:

@@ -5,7 +5,9 @@
 #include "base/text.h"
 #include "cli/command.h"
 #include "cli/operator/question.h"
+#include "conf/plural.h"
 #include "lock/last_result.h"
+#include "lock/report.h"
 #include "store/events.h"
 
 #define RISK "the next run with --once is not held back, and any --serial is accepted"
@@ -60,6 +62,8 @@ static enum outcome forget_history(struct forget_command *f, struct error *why) 
         return error_set(why, FAILED, EXIT_UNREACHABLE,
                          "nothing was forgotten, because the lock's slot is moving: retry soon");
     if (last_result_is_empty(&f->history) && !f->events.count && !f->events.damaged) {
+        if (is_pattern_or_list(f->ctx.name) && report_lock_is_unknown(&f->answer, &f->history))
+            return refuse_pattern_or_list(f->ctx.name, false, why);
         message_note(&f->ctx.messages, "there is nothing to forget on %s", f->ctx.address.display);
         return DONE;
     }

@@ -53,7 +53,7 @@ enum outcome batch_open(struct batch *b, const struct options *options,
 
         if (settings_check_name(name, EXIT_USAGE, why) != DONE)
             return FAILED;
-        if (kind)
+        if (kind && !is_pattern_or_list(name)) /* that is checked against the store */
             message_note(&b->ctx.messages,
                          "'%s' looks like a %s, but counts as one NAME: for several locks, give "
                          "each NAME as a word of its own, or use --match PATTERN",

@@ -1,0 +1,51 @@
+/* free_wait_test.c - when a wait for a free lock is over. */
+#include "lock/free_wait.h"
+
+#include "check.h"
+
+static struct free_wait state;
+
+static enum free_wait_step hear(const char *name, struct answer answer, int64_t now_ms) {
+    struct request request = {.kind = REQ_PEEK};
+
+    free_wait_fill_request(&state, name, &request);
+    return free_wait_on_answer(&state, &request, &answer, now_ms);
+}
+
+static void test_queue(void) {
+    const struct answer held = {.ttl_ms = 5, .fence = 1};
+    struct answer queued = {.fence = 1, .queue.waiting = 1};
+
+    check(hear("a", held, 1) == FREE_WAIT_RESEND && hear("a", held, 2) == FREE_WAIT_LISTEN,
+          "a wait for a held lock stops reading the queue");
+    check(hear("a", (struct answer){.fence = 1}, 3) == FREE_WAIT_CONFIRM,
+          "it reads the queue before it reports a free lock");
+    check(hear("a", queued, 1000) == FREE_WAIT_POLL && hear("a", queued, 3999) == FREE_WAIT_POLL,
+          "a waiter gets 3 s to take the lock");
+    queued.fence++;
+    check(hear("a", queued, 5000) == FREE_WAIT_POLL, "a grant between two answers restarts them");
+    queued.queue.waiting = 4;
+    check(hear("a", queued, 12000) == FREE_WAIT_POLL, "waiters further back get more time");
+    check(hear("a", queued, 12500) == FREE_WAIT_FREE, "after that they count as frozen");
+}
+
+static void test_grace_and_names(void) {
+    const struct answer grace = {.grace.left_ms = 9}, nothing = {0};
+
+    state = (struct free_wait){0};
+    check(hear("a*", grace, 1) == FREE_WAIT_POLL && hear("a*", grace, 999999) == FREE_WAIT_POLL,
+          "a grace period is never taken for a frozen waiter");
+    check(hear("a*", nothing, 1000000) == FREE_WAIT_UNKNOWN &&
+              hear("a?", nothing, 1000000) == FREE_WAIT_FREE,
+          "only an unknown name with a * or a comma is refused");
+    hear("a*", (struct answer){.ttl_ms = 5}, 1000001);
+    check(hear("a*", nothing, 1000002) == FREE_WAIT_CONFIRM &&
+              hear("a*", nothing, 1000003) == FREE_WAIT_FREE,
+          "a name that a foreign client has held during the wait is known");
+}
+
+int main(void) {
+    test_queue();
+    test_grace_and_names();
+    return check_done();
+}
