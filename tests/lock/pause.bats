@@ -250,26 +250,42 @@ start_pause() {
 
 fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
 
-@test "shortening the pause of a failed job warns even with -q, and is refused with --no-replace" {
+@test "only one's own pause can be shortened: a failure's pause stays, with a warning even with -q" {
     fail_job
     gives 75 pause -q --no-replace --for 1h "$K"
     says 'already paused' 'after a failure'
-    is_so "$K" '.pause.cause == "failure"'
-    gives 0 pause -q --for 1h "$K"
-    says 'this shortens a pause' 'after a failure'
+    for yes in -q --yes; do
+        gives 0 pause $yes --for 1h "$K"
+        says 'stays paused' 'after a failure' 'which ends later'
+        is_so "$K" '.pause.cause == "failure" and .ttl_ms > 3600000'
+    done
+    gives 0 resume "$K"
+    gives 0 pause --for 1h "$K"
     gives 0 pause -q --for 10m "$K"
     [ -z "$stderr" ]
     is_so "$K" '.ttl_ms <= 600000'
 }
 
-@test "on a terminal, shortening the pause of a failed job warns but does not prompt" {
-    for yes in '' --yes; do
-        fail_job
-        observe env SHELL=/bin/sh script -qec "'$VLOCK_BIN' pause $yes --for 1h $K" /dev/null <<<n
-        [[ $status == 0 && $output == *'this shortens a pause'* && $output != *'[y/N]'* ]]
-        is_so "$K" '.pause.cause == "manual" and .ttl_ms <= 3600000'
-        gives 0 resume "$K"
-    done
+@test "--match exits with 75 if a pause that it keeps ends too soon, and still pauses the other locks" {
+    gives 0 run "$K-other" -- true
+    gives 0 pause --for 1h "$K-short"
+    gives 75 pause -q --for 2h --match "$K-*"
+    says 'which ends sooner' 'pause it by name'
+    is_so "$K-other" .paused
+    gives 0 pause --for 3h "$K-short"
+    gives 0 pause --for 2h --match "$K-*"
+}
+
+@test "a kept pause that has run down during the wait for another lock gives 75" {
+    take -t 1h "$K-busy"
+    gives 0 pause --for 2h "$K-kept"
+    background "$VLOCK_BIN" pause --for 7197s --match "$K-*"
+    local pauser=$!
+    until_true 30 has err 'which ends'
+    until_true 30 is_so "$K-kept" '.ttl_ms < 7196000'
+    gives 0 release --token "$TOKEN" "$K-busy"
+    ends 75 $pauser
+    has err 'which ends sooner'
 }
 
 @test "a pause that was waiting when the job failed does not shorten the job's longer --pause-on-failure" {
@@ -346,10 +362,10 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     for name in "$K-job" "other-$K"; do gives 0 run "$name" -- true; done
     fail_job "$K-failed"
     gives 0 pause --for 1h --note --match "$K-broken"
-    gives 0 pause -q --for 2h --match "$K-*"
+    gives 75 pause -q --for 2h --match "$K-*"
     says "$K-broken: stays paused" 'ends sooner'
     hides "$K-failed" "$K-job"
-    gives 0 pause --for 3d --match "$K-*"
+    gives 75 pause --for 3d --match "$K-*"
     is_so "$K-job" '.paused and .ttl_ms > 250000000'
     gives 1 locked "other-$K"
     gives 0 resume -q --match "$K-*"
@@ -390,13 +406,11 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     refused 'named twice' pause --for 1h "$K" "$K"
     refused 'in quotes' pause --for 1h --match a "$K"
     refused 'no NAME:' resume
-    for _ in 1 2; do
-        gives 0 pause --for 1h "$K-*"
-        says --match
-        gives 0 resume "$K-*"
-        says --match
-    done
-    gives 0 resume -q "$K-*"
+    gives 0 pause --for 1h "$K-?"
+    says --match
+    gives 0 resume "$K-?"
+    says --match
+    gives 0 resume -q "$K-?"
     hides --match
 }
 
@@ -529,7 +543,7 @@ pause_behind_job() {
 @test "after waiting for a slow job, pause renews its other locks to the full --for, without a second event" {
     gives 0 run "$K-free" -- true
     gives 0 run --hold-for 30m "$K-kept" -- true
-    gives 0 pause --for 1h "$K-spared"
+    gives 0 pause --for 2h "$K-spared"
     pause_behind_job --for 1h --log log --match "$K-*"
     await_pause_3s_old "$K-free"
     await_pause_3s_old "$K-kept"
@@ -538,7 +552,7 @@ pause_behind_job() {
     ends 0 "$PAUSE_PID"
     has err 'locks paused: 4 of 4'
     for name in "$K"-{free,kept,slow}; do pause_lasts_hour_from "$name" "$ended"; done
-    is_so "$K-spared" '.ttl_ms < 3597000'
+    is_so "$K-spared" '.ttl_ms > 3600000 and .ttl_ms < 7197000'
     [ "$(wc -l <log)" = 4 ]
     gives 0 history --json "$K-free"
     on_quorum || jq -e '[.events[].event] == ["pause", "run"]' <<<"$output"

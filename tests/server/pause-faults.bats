@@ -51,11 +51,12 @@ start_delayed_resume() {
     is_so "$K" .paused
 }
 
-@test "pause warns if it shortens the pause of another user" {
+@test "pause does not shorten the pause of another user" {
     gives 0 pause --for 1h "$K"
     cli set "$K" "$(cli get "$K")-else" px 3600000
     gives 0 pause -q --for 10m "$K"
-    says 'this shortens a pause' "$(id -un)-else"
+    says 'which ends later' "$(id -un)-else"
+    (($(cli pttl "$K") > 600000))
 }
 
 @test "-w bounds each request of pause" {
