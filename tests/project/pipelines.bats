@@ -272,15 +272,14 @@ has_no_helper_locks() { gives 0 list --names && [[ $output != *vlock-in-use-* &&
     has "$TESTS/../docs/ci.md" '`vlock release deploy`'
 }
 
-@test "github: reacquire in a later job sets the lease to the ttl of its check, and extend adds to the lease" {
+@test "github: reacquire in a later job sets the lease to the ttl of its check or else of the acquire, and extend adds to it" {
     job_succeeds true mode=acquire ttl=10h
     job_succeeds 'vlock extend "$VLOCK_NAME" 10h' mode=check
     ttl_between "$K" $((19 * 3600000)) $((20 * 3600000))
-    job_succeeds 'vlock reacquire "$VLOCK_NAME"' mode=check ttl=10h
+    job_succeeds 'vlock reacquire "$VLOCK_NAME"' mode=check ttl=5h
+    ttl_between "$K" $((4 * 3600000)) $((5 * 3600000))
+    job_succeeds 'vlock reacquire "$VLOCK_NAME"' mode=check
     ttl_between "$K" $((9 * 3600000)) $((10 * 3600000))
-    # The job reads the lease itself, and restores it, so that a slow machine does not let it run out.
-    job_succeeds 'vlock reacquire "$K" && vlock status --json "$K" >lease && vlock extend "$K" 1h' mode=check
-    jq -e '.ttl_ms > 0 and .ttl_ms <= 60000' lease
     job_succeeds true mode=release
 }
 
