@@ -156,8 +156,8 @@ void value_set_grant_start(struct value *value, int64_t began_ms) {
 }
 
 /* Returns when the grant with `fence` began. `name` is a field of the form FENCE,MS. If it has
- * another fence, the time is derived from `fence`, which is a timestamp. The field may be left from
- * an earlier grant, because vlock 0.3.0 does not update it. */
+ * another fence, the time is derived from `fence`, which is a timestamp. In data of 0.3.0, the
+ * field may be left from an earlier grant. */
 static int64_t read_grant_start_ms(const struct value *value, const char *name, uint64_t fence) {
     char text[WORD_BYTES], *end = NULL;
     bool is_its = strtoull(get_field(value->fields, name, text), &end, 10) == fence && *end == ',';
@@ -267,7 +267,7 @@ static void set_time(struct value *value, const char *name, int64_t time) {
 }
 
 /* Stores the schedule of a success. If its --once text does not fit, omits the text, so that the
- * success looks like one written by vlock 0.3.0. */
+ * success has no schedule. */
 static void set_schedule_fields(struct value *value, const struct success *success) {
     char when[WORD_BYTES];
 

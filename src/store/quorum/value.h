@@ -17,7 +17,7 @@
  *     ranas     FENCE,LETTER: that result is a claim (c), or else the enum taker of a broken grant
  *     success   when the last success began
  *     once      the same for a run with --once. With until, dated, period, date: struct success
- *     planned   `once`, if due, from and when are about that success: 0.3.0 only carries them along
+ *     planned   a copy of `once`; if they differ, due, from and when are about an earlier success
  *     died      the fence of a grant that has ended with its lease; `dead` is its holder's name
  *     forgot    when the last REQ_FORGET was; `skipped` is how many skips the members had by
  *               then
