@@ -157,8 +157,7 @@ has_every_permission() {
     start_replicated
     prepare_example_hosts
     printf '%s\n' "url = $RIG_URL" 'user = vlock' "password-file = $PWD/password" >vlock.conf
-    follow 'Acknowledged replicas'
-    restart_all
+    code_block 'Acknowledged replicas' ini >>vlock.conf
     has_every_permission
     gives 0 run "$K" true
     rig kill "$(rig replicas | head -n 1)"

@@ -67,7 +67,7 @@ check_server() {
     done
     examine
     found acl ok 'may do all'
-    [ "$({ run_section 'A cluster' && run_section 'Acknowledged replicas'; } | sort -u)" = OK ]
+    [ "$(run_section 'A cluster' | sort -u)" = OK ]
 
     server_accepts acl setuser vlock reset on ">$(<password)"
     apply_doctors_remedy acl
