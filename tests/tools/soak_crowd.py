@@ -22,6 +22,7 @@ HASH_TAGS = ("{a}", "{b}", "{c}")  # each lock name starts with one; in a cluste
 TTL, LONG_TTL = 4, 10         # in seconds; a holder with LONG_TTL must survive a failover
 HANG_TIMEOUT = 180                    # seconds without output after which a vlock counts as hanging
 PAUSE_DURATION = "30d"             # so long that no pause expires during a soak
+FAILURE_PAUSE = "60d"              # longer, because `pause --match` fails if a pause that it leaves alone ends sooner
 NO_TTL_CLAIM_MS = 30000      # how long a waiter with -t none has to confirm a hand-off: ENDLESS_CLAIM_MS
 
 # A deed is a way to disturb a run. These are their relative frequencies. With LEFTOVER_DEEDS, section.sh leaves a
@@ -234,7 +235,7 @@ class Client:
         # A leftover would keep the job's flock. The last release stops it by default, and lacks this option.
         stops = ["--stop-children"] * (turn.deed in LEFTOVER_DEEDS and self.program == "new")
         child = ChildProcess([*self.vlock, "run", *acquire_options(turn), *turn.options, *stops, "--kill-after",
-                              f"{KILL_AFTER}s", "--log", "-", *["--pause-on-failure", PAUSE_DURATION] * turn.pauses,
+                              f"{KILL_AFTER}s", "--log", "-", *["--pause-on-failure", FAILURE_PAUSE] * turn.pauses,
                               *(word for name in names[1:] for word in ("-l", name)), names[0], "--", "sh", JOB_SCRIPT,
                               self.crowd.dir, turn.deed, "-x" if turn.limit == 1 else "-s", *names],
                              {**self.crowd.env, **dict(env)}, fds)
@@ -345,7 +346,7 @@ class Client:
         if call.status != 79 and turn.armed == "fails":
             return
         if call.status != 79:
-            call, _ = self.call("release", name, *["--pause", PAUSE_DURATION] * turn.pauses, **grant)
+            call, _ = self.call("release", name, *["--pause", FAILURE_PAUSE] * turn.pauses, **grant)
         if call.status == 79:
             turn.lost, turn.said = call.ended, turn.said + call.said
         turn.released = call.status == 0 and not call.said
