@@ -36,6 +36,13 @@ int64_t replica_patience_ends_ms(const struct replica_write *write) {
     return since_ms + clock_earlier(span_ms, (write->expires_ms - since_ms) / 3);
 }
 
+/* Returns true if the request has the time for another attempt. Those of a process with many locks
+ * are slow, because the WAIT for one lock blocks the others. */
+static bool has_patience(const struct replica_write *write, int64_t now_ms) {
+    return now_ms < replica_patience_ends_ms(write) &&
+           now_ms + 2 * (now_ms - write->written_ms) < write->deadline_ms;
+}
+
 /* Returns the earliest query of the Sentinels that is of use to the write. */
 static int64_t earliest_check_ms(const struct replica_write *write, const struct replica_view *view,
                                  bool is_stalled) {
@@ -50,7 +57,7 @@ enum replica_step replica_next_step(const struct replica_write *write,
                                     const struct replica_view *view, int64_t now_ms) {
     unsigned needed = replica_count_needed(write, view);
     bool is_stalled = write->acknowledged < needed;
-    bool is_patient = now_ms < replica_patience_ends_ms(write);
+    bool is_patient = has_patience(write, now_ms);
     enum replica_step again = write->is_ending ? REPLICA_GIVE_UP : REPLICA_REPEAT;
 
     if (write->min_replicas)

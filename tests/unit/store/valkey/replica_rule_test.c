@@ -205,6 +205,18 @@ static void test_every_order(void) {
     check(!seen.lingers, "only a process that is ending gives up, and it never repeats a request");
 }
 
+static void test_slow_attempt_is_not_repeated(void) {
+    const struct replica_view view = {.counted_ms = START_MS, .in_sync = 1};
+    const struct replica_write write = {.deadline_ms = START_MS + 5000,
+                                        .expires_ms = CLOCK_NEVER,
+                                        .written_ms = START_MS,
+                                        .waited_ms = START_MS + 900};
+
+    check(replica_next_step(&write, &view, START_MS + 900) == REPLICA_REPEAT &&
+              replica_next_step(&write, &view, START_MS + 1800) == REPLICA_ACCEPT,
+          "a renewal is not repeated if two more attempts like this one would miss its deadline");
+}
+
 static void test_refused_wait(void) {
     const struct replica_view view = {.refuses_wait = true, .has_sentinels = true, .known = 1};
     const struct replica_write write = {.is_grant = true, .written_ms = START_MS};
@@ -217,6 +229,7 @@ int main(void) {
     test_replicas_in_sync_are_counted();
     test_patience();
     test_every_order();
+    test_slow_attempt_is_not_repeated();
     test_refused_wait();
     return check_done();
 }
