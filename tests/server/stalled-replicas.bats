@@ -1,0 +1,188 @@
+#!/usr/bin/env bats
+# Without min-replicas, vlock waits for the replicas that are in sync, and for a stalled one only so long. Each
+# primary here has two replicas.
+# also on: cluster!
+# shellcheck disable=SC2016 # the commands of `run` expand their own variables
+# bats file_tags=long
+
+load ../lib/helpers
+load ../lib/queues
+load ../lib/crowds
+load ../lib/session
+load ../lib/terminal
+
+TOPOLOGY=$(store_of_this_file)
+TOPOLOGY=${TOPOLOGY/local/sentinel}
+export BATS_TEST_NAME_PREFIX="$TOPOLOGY: "
+
+teardown() {
+    close_terminal
+    end_processes
+}
+
+# Starts a topology for this test. Sets PRIMARY and REPLICAS to the ports of the nodes that have the keys {$K}*.
+use_topology() {
+    export STORE=$TOPOLOGY
+    [ "$TOPOLOGY" = cluster ] || set -- --shards 1
+    start_rig "$TOPOLOGY" --replicas 2 --shards 2 "$@"
+    use_rig
+    PRIMARY=$(rig primary "$K")
+    mapfile -t REPLICAS < <(rig replicas "$K")
+    rig on "$PRIMARY" set "{$K}-filler" 1
+    until_true 30 are_in_sync 2
+}
+are_in_sync() { [ "$(rig on "$PRIMARY" info replication | grep -c 'state=online,offset=[1-9]')" = "$1" ]; }
+waits_sent() { calls_on "$PRIMARY" wait; }
+
+# stalls NAME ARG...: starts vlock ARG... as ${STALLED[NAME]}, which logs to err.NAME.
+declare -gA STALLED
+stalls() {
+    setpriv --pdeathsig KILL "$VLOCK_BIN" -vv "${@:2}" >"out.$1" 2>"err.$1" 3>&- &
+    STALLED[$1]=$!
+}
+has_stalled() { (($(grep -c '< WAIT: 1' "err.$1") >= 2)); }
+
+@test "a frozen replica delays each kind of grant, lease change, pause and success, until it is back" {
+    use_topology
+    for name in extend reacquire release hand-off; do gives 0 acquire -w 10m -t 1h --token-file "$name" "{$K}-$name"; done
+    stalls once run --once day "{$K}-once" -- sh -c ': >began; until [ -e end ]; do sleep 0.05; done'
+    stalls hand-off run -w 10m "{$K}-hand-off" -- true
+    until_true 30 test -e began
+    until_true 30 waits_in_line "{$K}-hand-off" 1
+    rig freeze "${REPLICAS[0]}"
+    touch end
+    gives 0 release --token-file hand-off "{$K}-hand-off"
+    stalls run run -n "{$K}-run" -- true
+    stalls short run -w 1s "{$K}-short" -- true
+    stalls share run -n --shared "{$K}-share" -- true
+    stalls endless acquire -n -t none "{$K}-endless"
+    stalls extend extend --token-file extend "{$K}-extend" 1h
+    stalls reacquire reacquire --token-file reacquire "{$K}-reacquire"
+    stalls release release --pause 1h --token-file release "{$K}-release"
+    stalls pause pause --for 1h "{$K}-pause"
+    for name in "${!STALLED[@]}"; do until_true 30 has_stalled "$name"; done
+    for name in "${!STALLED[@]}"; do not is_over "${STALLED[$name]}"; done
+    rig revive "${REPLICAS[0]}"
+    for name in "${!STALLED[@]}"; do ends 0 "${STALLED[$name]}"; done
+    ttl_between "{$K}-extend" 3600000 7200000
+    gives 0 run --once day "{$K}-once" -- touch again
+    [ ! -e again ]
+}
+
+@test "vlock says on a terminal that it waits for a replica, and is silent elsewhere" {
+    use_topology
+    gives 0 run -w 10m "$K" -- true
+    rig freeze "${REPLICAS[0]}"
+    background "$VLOCK_BIN" run -n "{$K}-cron" -- true
+    quiet=$!
+    until_true 30 is_held "{$K}-cron"
+    open_terminal
+    enter '"$VLOCK_BIN" run -n "$K" -- true'
+    shows 'waiting up to 35s for a replica of'
+    rig revive "${REPLICAS[0]}"
+    prompt_is 0
+    ends 0 $quiet
+    [ ! -s err ]
+}
+
+@test "a frozen replica stops no run, keeper or session, and lets no short extend run out" {
+    use_topology
+    start_holder -w 10m -t 9s
+    K="{$K}-kept" start_keeper -t 9s -w 10m
+    session -t 9s
+    asks 0 acquired acquire -w 10m "{$K}-session"
+    gives 0 acquire -w 10m -t 8s --token-file short "{$K}-short"
+    rig freeze "${REPLICAS[0]}"
+    tell new acquire -n -t 1h "{$K}-new" # its WAIT shares the connection with the renewals
+    first_lease_ends=$((EPOCHSECONDS + 10))
+    gives 0 extend --token-file short "{$K}-short" 4s
+    until_true 30 eval '((EPOCHSECONDS > first_lease_ends))'
+    is_held "{$K}-kept"
+    asks 0 released release "{$K}-session"
+    finish_holder
+    all_served H
+}
+
+@test "a session whose input closes during a stall releases its locks, and leaves no new one" {
+    use_topology
+    session -t 1h
+    asks 0 acquired acquire -w 10m "{$K}-held"
+    asks 0 acquired acquire -w 10m "{$K}-extended"
+    rig freeze "${REPLICAS[0]}"
+    tell 1 acquire -n "{$K}-new"
+    tell 2 acquire -w 10m "{$K}-waits"
+    tell 3 extend "{$K}-extended" 1h
+    until_true 30 is_held "{$K}-waits"
+    hangs_up 0
+    for name in held extended new waits; do is_free "{$K}-$name"; done
+}
+
+# bats test_tags=all
+@test "a frozen replica delays new locks for 35 s, and then no longer" {
+    use_topology
+    gives 0 run -w 10m "$K" -- true
+    rig freeze "${REPLICAS[0]}"
+    began=$SECONDS
+    gives 0 run -n "$K" -- true
+    ((SECONDS - began >= 30))
+    until_true 30 eval 'rig on "$PRIMARY" info replication | grep -Eq "lag=(3[5-9]|[4-9][0-9])"'
+    gives_in_time 0 -vv run -n "$K" -- true
+    says 'WAIT 1 '
+    hides 'WAIT 2 '
+}
+
+@test "a replica that is down or in a full sync is not waited for" {
+    use_topology
+    rig kill "${REPLICAS[0]}"
+    until_true 30 are_in_sync 1
+    gives 0 -vv run -w 10m "$K" -- true
+    says 'WAIT 1 '
+    hides 'WAIT 2 '
+    rig on "$PRIMARY" config set rdb-key-save-delay 100000000
+    rig revive "${REPLICAS[0]}"
+    until_true 30 eval 'rig on "$PRIMARY" info replication | grep -q wait_bgsave'
+    rig kill "${REPLICAS[1]}"
+    until_true 30 are_in_sync 0
+    gives 0 -vv run -n "$K" -- true
+    hides WAIT
+}
+
+@test "a holder that lacks a replica goes on while a majority of the Sentinels names its primary, and no longer" {
+    [ "$TOPOLOGY" = sentinel ] || skip 'there are no Sentinels'
+    use_topology
+    mapfile -t sentinels < <(rig sentinels)
+    start_holder -w 10m -t 6s
+    rig kill "${REPLICAS[0]}"
+    rig freeze "${sentinels[0]}"
+    for _ in 1 2 3 4; do await_renewal; done
+    rig kill "${sentinels[1]}"
+    ends 79 "${WAITER[H]}"
+    has err.H 'may no longer be the primary'
+}
+
+@test "the plain URL of a node waits for its replicas if it leads to a cluster, and only then" {
+    use_topology
+    gives 0 -vv -u "$(rig plain-url "$PRIMARY")" run -w 10m "$K" -- true
+    if [ "$TOPOLOGY" = cluster ]; then says 'WAIT 2 '; else hides WAIT && hides INFO; fi
+}
+
+@test "min-replicas = 0 turns the wait off, also for the command" {
+    use_topology
+    rig freeze "${REPLICAS[0]}"
+    gives 0 run -w 10m --min-replicas 0 "$K" -- sh -c '"$VLOCK_BIN" extend "$VLOCK_NAME" 1m'
+    [ "$(waits_sent)" = 0 ]
+}
+
+@test "a user without WAIT gets the lock and one warning" {
+    use_topology
+    rig each acl setuser default -wait
+    gives 0 run -w 10m -l "{$K}-1" -l "{$K}-2" "$K" -- true
+    says 'refuses WAIT, so a failover can lose the lock' +wait
+    [ "$(wc -l <<<"$stderr")" = 1 ]
+    rig each acl setuser default +wait -hsetnx
+    gives 0 acquire -n -t 1h --token-file token "$K"
+    cli del "$(beside "$K" fence)"
+    gives 0 reacquire --token-file token "$K"
+    [ -z "$stderr" ]
+    [ "$(cli exists "$(beside "$K" fence)")" = 1 ]
+}
