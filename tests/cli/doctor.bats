@@ -364,11 +364,10 @@ uses_every_command() {
     unset VLOCK_RESTART_GRACE
     examine
     found restart ok 'keep their locks'
-    not found restart ok crash
+    not found restart ok snapshot
     cli config set appendonly no
     examine
-    found restart ok 'needs restart-grace = 25s, and a slow load of a snapshot'
-    not found restart ok 'if the server'
+    found restart ok 'a slow load of a snapshot needs a longer restart-grace'
 }
 
 @test "restart: says that jobs keep their locks, and what the grace does not cover" {
@@ -377,13 +376,6 @@ uses_every_command() {
     doctor
     [ "$status" -eq 0 ]
     grep -qx 'ok    restart     running jobs keep their locks: new clients wait 1s for them' <<<"$output"
-    examine
-    found restart ok "a crash of the server's host needs restart-grace = 25s"
-    found restart ok 'for locks that are not yet on disk'
-    examine --restart-grace 25s
-    found restart ok 'that covers a crash'
-    examine --restart-grace 25s -t 3m
-    found restart ok 'needs restart-grace = 65s'
     examine --restart-grace 0
     fits '' 0
     found restart ok 'a new client may take a lock'

@@ -69,14 +69,6 @@ struct finding {
     char found[1024], remedy[1024];
 };
 
-/* What the check `persistence` has found out about a server's append-only file (AOF). */
-enum aof_state {
-    AOF_UNKNOWN,
-    AOF_OFF,
-    AOF_ON,    /* a crash of the host may still lose the latest writes */
-    AOF_SYNCED /* each write is on disk before its reply */
-};
-
 /* A server that keeps locks. */
 struct checked_server {
     struct address address;
@@ -87,7 +79,7 @@ struct checked_server {
     char *info; /* the server's reply to INFO, or NULL */
     /* Message text for why INFO lacks a field, such as "is not permitted". */
     const char *info_refusal;
-    enum aof_state aof;
+    bool has_aof;     /* the check `persistence` has found an append-only file */
     unsigned refused; /* FEATURE_* bits that the server's ACL denies to our user */
     /* True if `replicas` and `max_replicas` are known, from the Sentinels or the cluster. */
     bool knows_replicas;

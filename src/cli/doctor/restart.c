@@ -2,54 +2,20 @@
  * data. store/valkey/reclaim.c has the mechanism.
  *
  * A setting that the user has chosen passes, with a note. */
-#include <stdio.h>
-
 #include "base/duration.h"
 #include "cli/doctor/doctor.h"
 #include "cli/doctor/info.h"
-#include "lock/lease.h"
 
-#define COVERS_CRASH "that covers a crash of the server's host"
-#define SLOW_LOAD    "a slow load of a snapshot needs more time"
-#define NO_WAIT      "a new client may take a lock before its holder has reclaimed it"
+#define NO_WAIT "a new client may take a lock before its holder has reclaimed it"
 
-enum { RECONNECT_MS = 5000 };
-
-/* Returns how long a restarted server must hold back new clients (the setting restart-grace), so
- * that holders can reclaim their locks after a crash of the server's host. Such a crash closes no
- * connection, so a holder notices it only at its next renewal. */
-static int64_t restart_grace_needed_after_crash_ms(int64_t ttl_ms) {
-    struct lease lease = {0};
-
-    lease_start(&lease, ttl_ms, 0, ttl_ms, false);
-    return (lease.renew_at_ms + RECONNECT_MS + 999) / 1000 * 1000;
-}
-
-/* Returns what the restart grace does not cover with this server's persistence, or NULL. */
-static const char *describe_grace_limits(const struct doctor *d, int64_t ttl_ms) {
-    static char text[192];
-    char needed[DURATION_TEXT_BYTES];
-    int64_t needed_ms = restart_grace_needed_after_crash_ms(ttl_ms);
-    enum aof_state aof = d->server->aof;
-
-    if (aof == AOF_SYNCED)
-        return NULL;
-    if (d->restart_grace_ms >= needed_ms)
-        return aof == AOF_ON ? COVERS_CRASH : COVERS_CRASH ", but " SLOW_LOAD;
-    duration_format(needed, needed_ms);
-    snprintf(text, sizeof text, "%sa crash of the server's host needs restart-grace = %s%s",
-             aof == AOF_UNKNOWN ? "if the server has no persistence, " : "", needed,
-             aof == AOF_ON ? " for locks that are not yet on disk" : ", and " SLOW_LOAD);
-    return text;
-}
-
-static void report_restart_grace(struct doctor *d, int64_t ttl_ms) {
+static void report_restart_grace(struct doctor *d) {
     char grace[DURATION_TEXT_BYTES];
 
     duration_format(grace, d->restart_grace_ms);
     doctor_add_finding(d, CHECK_RESTART, RESULT_OK,
                        "running jobs keep their locks: new clients wait %s for them", grace);
-    d->last->reason = describe_grace_limits(d, ttl_ms);
+    if (!d->server->has_aof)
+        d->last->reason = "a slow load of a snapshot needs a longer restart-grace";
 }
 
 /* Reports it if the server has started so recently that it still holds back new clients (the
@@ -92,7 +58,7 @@ void doctor_check_locks_survive_restart(struct doctor *d, bool has_run_id, bool 
         doctor_add_finding(d, CHECK_RESTART, RESULT_OK, "restart-grace is 0");
         doctor_advise(d, NO_WAIT, "remove that setting, unless the server loses no write");
     } else {
-        report_restart_grace(d, ttl_ms);
+        report_restart_grace(d);
     }
     if (d->restart_grace_ms)
         report_if_server_just_started(d);
