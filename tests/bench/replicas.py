@@ -39,7 +39,8 @@ def measure(title, kind):
         finally:
             topology.stop()
     default_ms, off_ms = map(statistics.median, zip(*rounds))
-    print(f"| {title} | {default_ms:.2f} ms | {off_ms:.2f} ms | {default_ms / off_ms:.2f} | {counts[0]} | {counts[1]} |")
+    ratio = default_ms / off_ms
+    print(f"| {title} | {default_ms:.2f} ms | {off_ms:.2f} ms | {ratio:.2f} | {counts[0]} | {counts[1]} |")
 
 
 print("| a run | default | min-replicas = 0 | ratio | round trips | with min-replicas = 0 |\n| --- |" + " --: |" * 5)

@@ -96,7 +96,7 @@ has_stalled() { (($(grep -c '< WAIT: 1' "err.$1") >= 2)); }
     tell new acquire -n -t 1h "{$K}-new" # its WAIT shares the connection with the renewals
     first_lease_ends=$((EPOCHSECONDS + 10))
     gives 0 extend --token-file short "{$K}-short" 4s
-    until_true 30 eval '((EPOCHSECONDS > first_lease_ends))'
+    until_true 30 eval "((EPOCHSECONDS > $first_lease_ends))"
     is_held "{$K}-kept"
     asks 0 released release "{$K}-session"
     finish_holder

@@ -41,7 +41,7 @@ commands_go_on() {
     background valkey-cli -p "$FIRST" debug reload
     until_true 30 refuses_slots LOADING
     # The hosts are tried in the order of their names.
-    VLOCK_URL=valkey+cluster://127.0.0.1:$FIRST,localhost:${others%%$'\n'*}
+    export VLOCK_URL=valkey+cluster://127.0.0.1:$FIRST,localhost:${others%%$'\n'*}
     gives 0 list
     [[ $output == *"$K"* ]]
     commands_go_on
