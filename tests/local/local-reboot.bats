@@ -17,7 +17,7 @@ reboot() {
     set_clock "$@"
 }
 
-# set_clock SECONDS [PROGRAM]: the same without a new boot id.
+# set_clock SECONDS [PROGRAM]: the same without a new boot id. A file ./machine-id stands in for that id.
 set_clock() {
     PROGRAM=${PROGRAM-$VLOCK_BIN}
     [ -e boot-id ] || cat /proc/sys/kernel/random/boot_id >boot-id
@@ -25,6 +25,7 @@ set_clock() {
         echo '#!/bin/sh'
         shifted "$1" sh -c 'export -p' | grep -E '^export (SHIFT|LD_PRELOAD|ASAN_OPTIONS)='
         echo "exec unshare -m sh -c 'mount --bind $PWD/boot-id /proc/sys/kernel/random/boot_id &&
+            { [ ! -e $PWD/machine-id ] || mount --bind $PWD/machine-id /etc/machine-id; } &&
             exec \"\$@\"' - ${2-$PROGRAM} \"\$@\""
     } >next
     chmod +x next
@@ -103,7 +104,7 @@ crash() {
     gives 0 acquire -t 5h --token-file token "$K"
     crash --token-file token "$K"
     gives 0 acquire -t 5h --shared --token-file share "$K-share"
-    crash --token-file share "$K-share"
+    crash --shared --token-file share "$K-share"
     crash --hold-for 5h "$K-held"
     reboot $HOUR
     for name in "$K"{,-share,-held}; do has_hours 4 "$name"; done
@@ -200,6 +201,24 @@ crash() {
             "$VLOCK_BIN" -u "local:$PWD/after/locks" run -q -n $name -- echo ran || echo $?
         done'
     [ "$(xargs <<<"$output")" = '75 75 ran' ]
+}
+
+@test "the sample of stamped grants outlasts a reboot" {
+    [ "$(printf '\1\0' | od -An -tu2)" -eq 1 ] || skip 'the samples are little-endian'
+    local sample=$TESTS/lock/samples/2.0.0/reboot
+    mkdir -m 0700 locks
+    tar -xp --no-same-owner -f "$sample/local.tar" -C locks
+    export VLOCK_URL=local:$PWD/locks
+    echo 0123456789abcdef0123456789abcdef >machine-id
+    [ -e /etc/machine-id ] || skip 'there is no machine id to stand in for'
+    reboot $(($(<"$sample/made") + HOUR - EPOCHSECONDS))
+    for name in paused endless carried stepped share armed during; do gives 75 run -n $name -- true; done
+    for name in paused carried stepped share during; do has_hours 4 $name; done
+    has_hours 6 armed
+    shows .paused armed
+    shows .paused during
+    gives 0 run -n running -- true
+    gives 0 run -n --slots 2 share -- true
 }
 
 @test "the last release shares the directory: it waits for a carried lease, and its own grant is never shifted" {
