@@ -28,7 +28,7 @@ start_pause() {
     gives 0 pause --for 8h --note 'disk "swap"' --log log "$K"
     printed_nothing
     phrase="paused by $(id -un) on $HOSTNAME until *(disk \"swap\")"
-    for asks in "run -n $K true" "acquire -n $K" "wait -n $K" "status $K" "list $K" "list --runs $K"; do
+    for asks in "run -n $K true" "acquire -t 60 -n $K" "wait -n $K" "status $K" "list $K" "list --runs $K"; do
         # shellcheck disable=SC2086 # split into words on purpose
         vlock $asks
         [[ $output$stderr == *$phrase* ]]
@@ -573,7 +573,7 @@ pause_behind_job() {
     await_pause_3s_old "$K-slow"
     ended=$(date +%s)
     leave J
-    ends 0 "$PAUSE_PID"
+    ends 75 "$PAUSE_PID"
     has err "$K-ended: its pause ended during the wait"
     has err "$K-replaced: stays paused"
     for name in "$K"-{ended,slow}; do pause_lasts_hour_from "$name" "$ended"; done
@@ -633,7 +633,7 @@ pause_behind_job() {
             jq -se "last | .error == \"busy\" and .holder and has(\"pause\") and has(\"during_pause_until\") and $1" <<<"$stderr"
         done
     }
-    asks=("run -n $K true" "acquire -n $K" "wait -n $K" "pause --no-replace -n --for 1h $K")
+    asks=("run -n $K true" "acquire -t 60 -n $K" "wait -n $K" "pause --no-replace -n --for 1h $K")
     enter A "$K"
     busy_error_has '.paused == false and .pause == null and .during_pause_until == null' "${asks[@]}"
     leave A
