@@ -49,8 +49,11 @@ void background_begin_wait(struct supervised *s, bool may_have_any) {
 
 /* A signal to the whole group is pending in the main process before we can reap a process that it
  * has ended. So a process that has failed for another reason, earlier, does not count. */
-void background_on_failed_process(struct supervised *s) {
-    if (s->background.is_awaited && guard_received_termination_signal(s->guard, true))
+void background_check_reaped(struct supervised *s) {
+    bool has_failed = s->child.has_failed_orphan || s->tree->has_failed_child;
+
+    s->child.has_failed_orphan = s->tree->has_failed_child = false;
+    if (has_failed && s->background.is_awaited && guard_received_termination_signal(s->guard, true))
         s->background.has_lost_work = true;
 }
 
@@ -97,6 +100,21 @@ static bool is_job_still_working(struct supervised *s) {
     return true;
 }
 
+/* If the wait is over, this also checks the main process's pending signals: a signal to the whole
+ * group may have killed the processes before the main process has read it. */
+static struct wait_facts gather_facts(struct supervised *s, bool any_left) {
+    struct wait_facts facts = {.is_unlimited = s->options->wait_children,
+                               .has_failed = s->end.status != 0};
+
+    facts.is_working = any_left && (facts.is_unlimited || is_job_still_working(s));
+    background_check_reaped(s); /* a look at the tree reaps, too */
+    facts.has_lost_work = s->background.has_lost_work;
+    facts.is_over =
+        !facts.is_working || (!facts.is_unlimited && clock_now_ms() >= s->background.until_ms);
+    facts.signo = guard_received_termination_signal(s->guard, facts.is_over);
+    return facts;
+}
+
 /* Ends the wait. The run is no success if that is because of the signal `cut_by`. */
 static void end_wait(struct supervised *s, int cut_by) {
     s->background.is_awaited = false;
@@ -104,40 +122,39 @@ static void end_wait(struct supervised *s, int cut_by) {
     s->end.was_stopped = cut_by != 0;
 }
 
-/* Ends a wait that no TERM or QUIT has cancelled. `signo` is SIGINT, SIGHUP or 0. */
-static void end_limited_wait(struct supervised *s, bool is_working, int signo) {
-    bool hides_failure = s->background.has_lost_work && !s->end.status;
+void background_poll(struct supervised *s, bool any_left) {
+    const struct wait_facts facts = gather_facts(s, any_left);
+    struct background *wait = &s->background;
 
-    end_wait(s, hides_failure ? signo : 0);
-    if (hides_failure)
+    s->orphaned = guard_is_orphan(s->guard);
+    switch (s->orphaned ? WAIT_CANCELLED : verdict_decide_wait(&facts)) {
+    case WAIT_GOES_ON:
+        if (facts.is_unlimited && clock_now_ms() >= wait->daemon_poll_at_ms)
+            warn_if_only_daemons_left(s);
+        break;
+    case WAIT_ENDS_SOON:
+        wait->until_ms = clock_earlier(wait->until_ms, clock_now_ms() + INTERRUPTED_MS);
+        break;
+    case WAIT_CANCELLED:
+        end_wait(s, s->orphaned ? SIGKILL : facts.signo);
+        break;
+    case WAIT_LOST_WORK:
+        end_wait(s, facts.signo);
+        wait->is_abandoned = facts.is_working;
         message_warning(s->messages,
                         "the command exited, but signal %d has ended one of its background "
                         "processes: the run does not count as a success",
-                        signo);
-    s->leaves_work = is_working && s->end.status;
-    s->background.is_abandoned = is_working && !s->end.status;
-}
-
-/* If nothing is left, this also checks the main process's pending signals: a signal to the whole
- * group may have killed the processes before the main process has read it. */
-void background_poll(struct supervised *s, bool any_left) {
-    struct background *wait = &s->background;
-    bool is_unlimited = s->options->wait_children;
-    bool is_working = any_left && (is_unlimited || is_job_still_working(s));
-    bool is_over = !is_working || (!is_unlimited && clock_now_ms() >= wait->until_ms);
-    int signo = guard_received_termination_signal(s->guard, is_over);
-
-    s->orphaned = guard_is_orphan(s->guard);
-    if (s->orphaned)
-        end_wait(s, SIGKILL);
-    else if (is_unlimited ? signo || is_over : signo == SIGTERM || signo == SIGQUIT)
-        end_wait(s, signo);
-    else if (is_over)
-        end_limited_wait(s, is_working, signo);
-    else if (signo)
-        wait->until_ms = clock_earlier(wait->until_ms, clock_now_ms() + INTERRUPTED_MS);
-    else if (is_unlimited && clock_now_ms() >= wait->daemon_poll_at_ms)
-        warn_if_only_daemons_left(s);
+                        facts.signo);
+        break;
+    case WAIT_ENDED:
+        end_wait(s, 0);
+        wait->is_abandoned = facts.is_working;
+        break;
+    case WAIT_STOPS_WORK:
+        end_wait(s, 0);
+        s->leaves_work = true;
+        break;
+    }
 }
 
 int64_t background_next_poll_ms(const struct supervised *s) {

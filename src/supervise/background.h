@@ -31,8 +31,8 @@ struct background {
  * has exited, and so have any orphans to which we relayed its fatal signal. */
 void background_begin_wait(struct supervised *s, bool may_have_any);
 
-/* Call it when a child other than the command has died, or has exited with a failure. */
-void background_on_failed_process(struct supervised *s);
+/* Call it after reaping. Notes whether a signal in the wait has ended a process. */
+void background_check_reaped(struct supervised *s);
 
 /* Ends the wait if it is over. `any_left` says whether any descendant lives, even a daemon. */
 void background_poll(struct supervised *s, bool any_left);

@@ -74,7 +74,7 @@ was_stopped() { is_no_more "$(<"$1.pid")" && [ ! -e "$1.done" ]; }
 finish() {
     touch end
     until_true 30 nothing_lives
-    [ ! -e token ] || "$VLOCK_BIN" -q release --token-file token "$K" || :
+    [ ! -e token ] || "$VLOCK_BIN" -q break --yes "$K" || :
     rm -f token
     until_true 30 is_free "$K"
 }
