@@ -19,6 +19,7 @@ programs_of() {
         lua-check) say luacheck ;;
         moreutils) say chronic ;;
         musl-tools) say musl-gcc ;;
+        nftables) say nft ;;
         nodejs) say node ;;
         openssh-server) say sshd ;;
         postgresql) say psql ;;
