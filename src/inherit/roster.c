@@ -1,0 +1,116 @@
+/* roster.c - opens the files of a roster, and locks and tests its bytes. */
+#include "inherit/roster.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/localfs.h"
+#include "base/text.h"
+#include "lock/token.h"
+#include "tokenfile/tokenfile.h"
+
+#define ROSTERS ((uint64_t)1 << 35) /* so many fit into one file */
+
+static void close_file(int *fd) {
+    if (*fd >= 0)
+        close(*fd);
+    *fd = -1;
+}
+
+/* `scope` tells the grants of a chosen token apart. */
+static off_t base_of(const struct roster_key *key, const char *scope) {
+    char text[2 * KEY_MAX_BYTES + TOKEN_MAX_BYTES + ADDRESS_URL_BYTES];
+
+    snprintf(text, sizeof text, "%s%s\n%s\n%s", key->prefix, key->name, key->token, scope);
+    return (off_t)(text_hash(text, strlen(text)) % ROSTERS) * 2 * STEP_ID_LIMIT;
+}
+
+void roster_open(struct roster *roster, const struct roster_key *key, const char *path) {
+    int *file = &roster->files[ROSTER_TOKEN_FILE];
+    char fence[TEXT_DECIMAL_BYTES];
+
+    text_format_decimal(fence, key->fence);
+    if (token_is_unique(key->token)) {
+        roster->bases[0] = roster->bases[1] = base_of(key, "");
+    } else {
+        roster->bases[0] = base_of(key, key->store ? key->store : fence);
+        roster->bases[1] = key->fence ? base_of(key, fence) : roster->bases[0];
+    }
+    if (roster->files[0] < 0 && !roster->is_borrowed)
+        store_open_private_directories(roster->files);
+    if (*file >= 0 || !path)
+        return;
+    *file = tokenfile_open_if_token_matches(path, key->token);
+    if (*file >= 0 && !localfs_is_local(*file, &(uint32_t){0}))
+        close_file(file);
+}
+
+bool roster_is_open(const struct roster *roster) {
+    return roster->files[0] >= 0 || roster->files[ROSTER_TOKEN_FILE] >= 0;
+}
+
+struct roster roster_borrow(void) {
+    static struct roster shared = {.files = {-1, -1, -1, -1}, .is_borrowed = true};
+
+    if (shared.files[0] < 0)
+        store_open_private_directories(shared.files);
+    return shared;
+}
+
+struct roster roster_on_file(int file) {
+    struct roster roster = ROSTER_CLOSED;
+
+    roster.files[0] = file;
+    return roster;
+}
+
+/* Returns how many of its two bases differ. */
+static unsigned count_bases(const struct roster *roster) {
+    return roster->bases[0] == roster->bases[1] ? 1 : 2;
+}
+
+/* Locks or unlocks these bytes wherever the roster is. Returns false if that worked nowhere. */
+static bool set_range(const struct roster *roster, short type, off_t from, off_t bytes) {
+    bool any = false;
+
+    for (unsigned i = 0; i < ROSTER_FILES; i++)
+        for (unsigned b = 0; b < count_bases(roster) && roster->files[i] >= 0; b++) {
+            struct flock lock = {.l_type = type,
+                                 .l_start = roster->bases[b] + from,
+                                 .l_len = bytes};
+
+            any |= fcntl(roster->files[i], F_OFD_SETLK, &lock) == 0;
+        }
+    return any;
+}
+
+bool roster_lock(const struct roster *roster, off_t from, off_t bytes) {
+    return set_range(roster, F_RDLCK, from, bytes);
+}
+
+void roster_unlock(const struct roster *roster, off_t from, off_t bytes) {
+    set_range(roster, F_UNLCK, from, bytes);
+}
+
+bool roster_is_locked(const struct roster *roster, off_t from, off_t bytes) {
+    for (unsigned i = 0; i < ROSTER_FILES; i++)
+        for (unsigned b = 0; b < count_bases(roster) && roster->files[i] >= 0; b++) {
+            struct flock lock = {.l_type = F_WRLCK,
+                                 .l_start = roster->bases[b] + from,
+                                 .l_len = bytes};
+
+            if (fcntl(roster->files[i], F_OFD_GETLK, &lock) == 0 && lock.l_type == F_RDLCK)
+                return true;
+        }
+    return false;
+}
+
+void roster_close(struct roster *roster) {
+    if (roster->is_borrowed)
+        roster_unlock(roster, ROSTER_ENDS, STEP_ID_LIMIT);
+    for (unsigned i = roster->is_borrowed ? ROSTER_TOKEN_FILE : 0; i < ROSTER_FILES; i++)
+        close_file(&roster->files[i]);
+    *roster = (struct roster)ROSTER_CLOSED;
+}
