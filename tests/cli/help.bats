@@ -36,7 +36,7 @@ with_pipe() {
     sed -n 's/^  \([a-z]\+\)  .*/\1/p' <<<"$output" >listed
     [ "$(head -n 7 listed | xargs)" = 'run acquire release extend reacquire owned locked' ]
     diff <(commands | sort) <(sort listed)
-    [[ $output == *'-u URL'*VLOCK_URL* ]]
+    [[ $output == *'-u local:'*'url = valkey://HOST'* ]]
     grep -qF 'vlock help exit | store | formats' <<<"$output"
     not grep -qw top <<<"$output"
 }
@@ -186,7 +186,7 @@ takes() {
 @test "what a command says of a lock that is free or held names only options that it takes" {
     take -t 1h "$K-held"
     for words in 'release --token x @' 'extend --token x @ 1m' 'reacquire -t 1m --token x @' \
-        'release @' 'wait -n @' 'break @' 'stop @' 'acquire -n @' 'run -n @ true'; do
+        'release @' 'wait -n @' 'break @' 'stop @' 'acquire -t 1h -n @' 'run -n @ true'; do
         for name in "$K-free" "$K-held"; do
             # shellcheck disable=SC2086 # words
             vlock ${words/@/$name} </dev/null
