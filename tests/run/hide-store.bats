@@ -26,7 +26,7 @@ for verb in owned reacquire; do "$VLOCK_BIN" $verb "$VLOCK_NAME"; done
 "$VLOCK_BIN" extend "$VLOCK_NAME" 1h
 "$VLOCK_BIN" owned --prefix else: "$VLOCK_NAME" || echo $?
 "$VLOCK_BIN" run -n "$VLOCK_NAME" -- "$VLOCK_BIN" list --names
-"$VLOCK_BIN" release "$VLOCK_NAME"
+printenv VLOCK_TOKEN | "$VLOCK_BIN" release --token-file - "$VLOCK_NAME"
 "$VLOCK_BIN" owned "$VLOCK_NAME" || echo $?
 END
     unset VLOCK_URL
