@@ -160,6 +160,18 @@ has_stalled() { (($(grep -c '< WAIT: 1' "err.$1") >= 2)); }
     has err.H 'may no longer be the primary'
 }
 
+@test "a slot migration that has moved only the lock's record is not taken for a stall" {
+    [ "$TOPOLOGY" = cluster ] || skip 'there are no slots'
+    use_topology
+    gives 0 acquire -w 10m -t 1h --token-file token "$K"
+    rig begin-move "$K"
+    rig move-key "$(beside "$K" fence)"
+    gives 0 -vv run --token-file token -t 10m "$K" -- true
+    hides 'waiting up to'
+    gives 0 -vv reacquire --token-file token "$K"
+    hides 'waiting up to'
+}
+
 @test "the plain URL of a node waits for its replicas if it leads to a cluster, and only then" {
     use_topology
     gives 0 -vv -u "$(rig plain-url "$PRIMARY")" run -w 10m "$K" -- true
