@@ -181,7 +181,8 @@ class Trial:
                 sys.exit(f"a rival has failed: {errors.read()}")
         if IS_PARTITION:
             return has_rival and (is_decided or FAULT == "partition")
-        return is_decided and (has_rival or self.new_primary().ask("ZCARD", name + ":vlock2:queue"))
+        new = self.new_primary()  # during a grace period, a rival also queues for a free lock
+        return is_decided and (has_rival or new.ask("ZCARD", name + ":vlock2:queue") and new.ask("EXISTS", name))
 
     def run(self):
         for number in range(2):
