@@ -61,7 +61,8 @@ static bool read_files(struct config *outer, const char *const fields[FIELDS]) {
         return false;
     outer->outer_uid = (uid_t)uid;
     /* After su, the first user's home may be closed. The new user's own may have such a file. */
-    outer->home = fields[HOME] && eaccess(fields[HOME], X_OK) == 0 ? fields[HOME] : secure_getenv("HOME");
+    outer->home =
+        fields[HOME] && eaccess(fields[HOME], X_OK) == 0 ? fields[HOME] : secure_getenv("HOME");
     outer->profile.value = fields[PROFILE];
     outer->has_exported_url = url && fields[EXPORTED_URL] && strcmp(url, fields[EXPORTED_URL]) == 0;
     for (unsigned i = 0; i < CONFIG_FILES; i++)

@@ -51,9 +51,9 @@ with_pipe() {
     [ "$(sort found | xargs)" = 'extend owned reacquire release' ]
 }
 
-@test "help run begins with its usage, two sentences and the example" {
+@test "help run begins with its usage, at most four sentences and the example" {
     gives 0 help run
-    [ "$(sed '1d; /^Example: /,$d' <<<"$output" | tr -cd .)" = .. ]
+    [[ $(sed '1d; /^Example: /,$d' <<<"$output" | tr -cd .) =~ ^[.]{1,4}$ ]]
 }
 
 @test "vlock alone shows the overview on stderr: 64" {

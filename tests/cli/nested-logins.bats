@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A login from a configuration file stays in that file: a job does not inherit it, and a nested vlock reads it there.
-# shellcheck disable=SC2016 # the commands of `run` expand their own variables
+# shellcheck disable=SC2016,SC2317 # the commands of `run` expand their own variables; for_each_form calls check()
 
 load ../lib/helpers
 

@@ -15,7 +15,10 @@ with_system_file() {
     cp /etc/passwd /etc/group etc
     printf '%s\n' "$@" >etc/vlock/vlock.conf
     # shellcheck disable=SC2317 # `gives` calls it
-    vlock() { observe unshare -rm sh -c 'mount --bind etc /etc && mount -t tmpfs none /run/lock && exec "$@"' sh "$VLOCK_BIN" "$@"; }
+    vlock() {
+        observe unshare -rm sh -c 'mount --bind etc /etc && mount -t tmpfs none /run/lock && exec "$@"' sh \
+            "$VLOCK_BIN" "$@"
+    }
 }
 
 # bats test_tags=quick
