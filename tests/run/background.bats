@@ -197,7 +197,7 @@ SHAPES=(
         *) LAST="exit ${scene#*-}" start_job "${scene%-*}" -q ;;
         esac
         pids[$scene]=$MAIN
-        cd ..
+        cd "$BATS_TEST_TMPDIR"
     done
     for scene in "${!pids[@]}"; do
         cd "$scene"
@@ -218,7 +218,7 @@ SHAPES=(
             was_stopped child
         fi
         finish
-        cd ..
+        cd "$BATS_TEST_TMPDIR"
     done
 }
 
@@ -338,7 +338,7 @@ SHAPES=(
 }
 
 @test "a signal that ends background work in the wait is no success, but the server lives on" {
-    START=nohup LAST='sleep 1000 &' start_wait run --once 1d
+    START='nohup' LAST='sleep 1000 &' start_wait run --once 1d
     kill -HUP -- "-$MAIN"
     ends 129 "$MAIN"
     has err 'signal 1 has ended one of its background processes'
@@ -350,7 +350,7 @@ SHAPES=(
 # bats test_tags=same
 @test "a terminal is told of the wait, and Ctrl-C leaves a good deploy its server and no pause" {
     open_terminal
-    START=nohup write_job
+    START='nohup' write_job
     enter "vlock run --pause-unless-done 1h $K -- sh job"
     shows 'the command exited: waiting up to 30s for'
     press key C
@@ -364,7 +364,7 @@ SHAPES=(
 # --- vlock has killed work, so the run is no success -----------------------------------------
 
 @test "a run that has stopped the leftovers of a trap for HUP is no success" {
-    START=nohup LAST='trap "exit 0" HUP; : >trapped; wait' start_job run
+    START='nohup' LAST='trap "exit 0" HUP; : >trapped; wait' start_job run
     until_true 30 test -e trapped
     kill -HUP "$MAIN"
     ends 0 "$MAIN"
