@@ -77,3 +77,11 @@ setting_is_set() { [ "$(jq ".settings[\"$1\"].set" <<<"$output")" = "${2-true}" 
     done
     gives 0 -u "local:$PWD" --restart-grace 1h run -n "$K" -- true
 }
+
+@test "config shows the default of min-replicas for the URL's topology" {
+    : >conf
+    for row in 'valkey://h|0' 'valkey+cluster://h|those in sync' 'valkey+sentinel://h/locks|those in sync'; do
+        gives 0 config -u "${row%|*}"
+        grep -E "^min-replicas +\(${row#*|}\) +default" <<<"$output"
+    done
+}
