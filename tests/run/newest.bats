@@ -14,7 +14,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
 
 @test "a run with a smaller --serial is superseded and told both numbers, but one with an equal or no serial runs" {
     gives 0 run --serial 12 --log log "$K" true
-    for how in run 'run -n' 'run --preempt' acquire 'acquire -n'; do
+    for how in run 'run -n' 'run --preempt' 'acquire -t 10m' 'acquire -t 10m -n'; do
         # shellcheck disable=SC2046,SC2086 # split into words on purpose
         gives 75 $how --serial 11 "$K" $([[ $how == acquire* ]] || echo true)
         says superseded 'serial is 12, and this one 11'

@@ -87,7 +87,7 @@ SH
     rm -rf family && mkdir family
     python -c '' # finds $PYTHON
     # shellcheck disable=SC2016
-    supervised unshare --mount "$VLOCK_BIN" run -t 10m --kill-after 1s "$K" -- sh -c 'umount -l /proc &&
+    supervised unshare --mount "$VLOCK_BIN" run --stop-children -t 10m --kill-after 1s "$K" -- sh -c 'umount -l /proc &&
         mount -t tmpfs none /proc && exec "$PYTHON" "$TESTS/tools/tree.py" family \
         plain group session daemon ignorer deaf stopped'
     until_true 30 test -e family/ready || { cat err && return 1; }
