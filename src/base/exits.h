@@ -31,8 +31,9 @@
       "refused: password, ACL, read-only replica, a server that "                                 \
       "takes no writes, TLS verification, a directory or token file of another user")             \
     X(EXIT_CONFIG, 78,                                                                            \
-      "configuration: empty or malformed URL or variable, bad configuration file; for list "      \
-      "--late: no job has a schedule; for crontab: no store is set; --match: no lock matches")    \
+      "configuration: no store is set, empty or malformed URL or variable, bad configuration "    \
+      "file, unknown time zone; for list --late: no job has a schedule; --match: no lock "        \
+      "matches")                                                                                  \
     X(EXIT_NOT_OWNED, 79,                                                                         \
       "not owned: the token no longer holds the lock; for run: the lock was lost while the "      \
       "command ran; for break and stop: the holder has changed")                                  \
