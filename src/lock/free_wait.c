@@ -24,6 +24,7 @@ static int64_t retry_bound_ms(unsigned waiting) {
 enum free_wait_step free_wait_on_answer(struct free_wait *wait, const struct request *request,
                                         struct answer *answer, int64_t now_ms) {
     bool has_read_queue = request->peek.waiters != NULL;
+    bool is_unchanged = wait->unheld_ms && answer->fence == wait->fence;
 
     wait->listens = answer->ttl_ms != 0;
     if (answer->ttl_ms) {
@@ -33,7 +34,7 @@ enum free_wait_step free_wait_on_answer(struct free_wait *wait, const struct req
     }
     if (!has_read_queue)
         return FREE_WAIT_CONFIRM;
-    if (!wait->unheld_ms || answer->fence != wait->fence || answer->grace.left_ms)
+    if (!is_unchanged || answer->grace.left_ms)
         wait->unheld_ms = now_ms;
     wait->fence = answer->fence;
     if (answer->grace.left_ms ||
@@ -43,6 +44,9 @@ enum free_wait_step free_wait_on_answer(struct free_wait *wait, const struct req
         answer->ttl_ms = answer->grace.left_ms ? answer->grace.left_ms : 1;
         return FREE_WAIT_POLL;
     }
+    /* A quorum reads the queue after the holder, so a waiter may have got the lock in between. */
+    if (answer->members.count && !is_unchanged)
+        return FREE_WAIT_CONFIRM;
     return request->peek.history && report_lock_is_unknown(answer, request->peek.history)
                ? FREE_WAIT_UNKNOWN
                : FREE_WAIT_FREE;

@@ -27,6 +27,10 @@ static void test_queue(void) {
     queued.queue.waiting = 4;
     check(hear("a", queued, 12000) == FREE_WAIT_POLL, "waiters further back get more time");
     check(hear("a", queued, 12500) == FREE_WAIT_FREE, "after that they count as frozen");
+    queued = (struct answer){.fence = 9, .members.count = 3};
+    check(hear("a", queued, 13000) == FREE_WAIT_CONFIRM &&
+              hear("a", queued, 13001) == FREE_WAIT_FREE,
+          "a quorum must show the same free lock twice");
 }
 
 static void test_grace_and_names(void) {
