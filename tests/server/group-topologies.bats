@@ -63,7 +63,7 @@ check_failover() {
     line_up C --slots 2 "$K"
     unset VLOCK_MIN_REPLICAS
     rig failover planned "$K"
-    gives_in_time 75 acquire -n --slots 2 "$K"
+    gives_in_time 75 acquire -t 60 -n --slots 2 "$K"
     not was_served C
     leave A
     gets_in C

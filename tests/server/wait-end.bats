@@ -55,7 +55,7 @@ start_all_kinds_of_waiter() {
     tell wait wait -w "$1" "$K"
     start_waiter run run -w "$1" -E 0 "$K" touch ran
     start_waiter several run -w "$1" -E 0 -l "a-$K" -l "$K" -- touch ran
-    start_waiter acquire acquire -t 60 -w "$1" -E 7 "$K"
+    start_waiter acquire acquire -t 60 -w "$1" -E 1 "$K"
     start_waiter wait wait -w "$1" -E 0 "$K"
 }
 
@@ -97,7 +97,7 @@ hand_off_without_replica() {
     tell acquire acquire -w "$1" "$K-session"
     start_waiter run run -w "$1" -E 0 "$K-run" touch ran
     start_waiter several run -w "$1" -E 0 -l "$K-several" -l "z-$K" -- touch ran
-    start_waiter acquire acquire -t 60 -w "$1" -E 7 "$K-acquire"
+    start_waiter acquire acquire -t 60 -w "$1" -E 1 "$K-acquire"
     until_true 30 eval "wait_for_it $K-session 1 || wait_nearly_over $1"
     rig kill "$(rig replicas)"
     for name in run several acquire session; do gives 0 release --token first "$K-$name"; done

@@ -50,12 +50,13 @@ static void test_patience(void) {
 
 /* ---- every order of events ---- */
 
-/* A request, and what has really happened to it. The walk plays the server and the Sentinels. */
+/* A request, and what has really happened to it. The test plays the server and the Sentinels. */
 struct world {
     struct replica_write write;
     struct replica_view view;
     int64_t now_ms;
     int64_t lack_ms;       /* when a missing replica last came to light; 0: none has */
+    unsigned depth;        /* the steps of all attempts */
     unsigned steps;        /* those of this attempt */
     bool was_asked, waits; /* in this attempt: the Sentinels were asked; WAIT was sent */
 };
@@ -96,9 +97,15 @@ static void judge_refusal(const struct world *w, enum replica_step step) {
     seen.lingers += w->write.is_ending != (step == REPLICA_GIVE_UP);
 }
 
-static void walk(struct world w, unsigned depth);
+/* The worlds that have yet to take their next step. */
+static struct world pending[DEPTH * 8];
+static size_t pending_count;
 
-static void walk_counts(struct world w, unsigned depth) {
+static void add_world(struct world w) {
+    pending[pending_count++] = w;
+}
+
+static void add_counts(struct world w) {
     for (unsigned count = 0; count <= REPLICAS; count++) {
         struct world next = w;
 
@@ -106,11 +113,11 @@ static void walk_counts(struct world w, unsigned depth) {
             next.view.missed_ms = next.lack_ms = w.now_ms;
         next.view.counted_ms = w.now_ms;
         next.view.in_sync = count;
-        walk(next, depth);
+        add_world(next);
     }
 }
 
-static void walk_acknowledgements(struct world w, unsigned depth) {
+static void add_acknowledgements(struct world w) {
     unsigned needed = replica_count_needed(&w.write, &w.view);
 
     seen.needless += !needed;
@@ -122,21 +129,21 @@ static void walk_acknowledgements(struct world w, unsigned depth) {
         next.write.acknowledged = count;
         if (count < needed)
             next.lack_ms = w.now_ms;
-        walk(next, depth);
+        add_world(next);
     }
 }
 
-static void walk_checks(struct world w, unsigned depth) {
+static void add_checks(struct world w) {
     seen.needless += !w.view.has_sentinels || w.write.acknowledged == REPLICAS || w.was_asked;
     w.was_asked = true;
     w.view.check.asked_ms = w.now_ms;
     for (w.view.check.result = CHECK_FAILED; w.view.check.result <= CHECK_CONFIRMED;
          w.view.check.result++)
-        walk(w, depth);
+        add_world(w);
 }
 
 /* The next attempt comes soon, or just before or after a patience ends, with or without an INFO. */
-static void walk_attempts(struct world w, unsigned depth) {
+static void add_attempts(struct world w) {
     static const int64_t delays_ms[] = {5, LEASE_MS / 3 * 2 - 100, REPLICA_STALL_MS};
 
     if (!w.write.first_ms)
@@ -148,13 +155,13 @@ static void walk_attempts(struct world w, unsigned depth) {
         struct world next = w;
 
         next.write.written_ms = next.now_ms = w.now_ms + delays_ms[i];
-        walk(next, depth);
+        add_world(next);
         if (!i && !w.write.min_replicas)
-            walk_counts(next, depth);
+            add_counts(next);
     }
 }
 
-static void walk(struct world w, unsigned depth) {
+static void take_step(struct world w) {
     enum replica_step step = replica_next_step(&w.write, &w.view, w.now_ms);
 
     if (step == REPLICA_ACCEPT)
@@ -163,16 +170,16 @@ static void walk(struct world w, unsigned depth) {
         judge_refusal(&w, step);
     seen.endless += ++w.steps > 4;
     w.now_ms += 10;
-    if (!depth--)
+    if (w.depth++ == DEPTH)
         return;
     if (step == REPLICA_COUNT)
-        walk_counts(w, depth);
+        add_counts(w);
     else if (step == REPLICA_WAIT)
-        walk_acknowledgements(w, depth);
+        add_acknowledgements(w);
     else if (step == REPLICA_CONFIRM)
-        walk_checks(w, depth);
+        add_checks(w);
     else if (step == REPLICA_REPEAT)
-        walk_attempts(w, depth);
+        add_attempts(w);
 }
 
 static void test_every_order(void) {
@@ -190,7 +197,9 @@ static void test_every_order(void) {
                      .check = {CHECK_CONFIRMED, bits & 16 ? START_MS - 1 : 0}},
             .now_ms = START_MS};
 
-        walk(start, DEPTH);
+        add_world(start);
+        while (pending_count)
+            take_step(pending[--pending_count]);
     }
     check(seen.without_replica && seen.accepted > seen.without_replica,
           "some writes count with all replicas, and some without a stalled one");
