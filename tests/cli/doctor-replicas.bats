@@ -75,3 +75,11 @@ info_has() { [[ $(rig on "$1" info replication) == *"$2"* ]]; }
     examine
     fits '' 0
 }
+
+@test "cluster: a primary without replicas needs no WAIT" {
+    start_cluster --shards 1 --replicas 0
+    rig each acl setuser ci on '>pw' '~*' '&*' +@all -wait
+    VLOCK_PASSWORD=pw examine -u "$RIG_URL" --user ci
+    found acl ok
+    not found acl warn
+}
