@@ -59,7 +59,7 @@ assert not any("%" in job.command for job in table)  # cron would end the line t
 print(*[f"{name}={value}" for name, value in table.env.items()], "", *[job.command for job in table], sep="\n")
 PY
     mapfile -t variables < <(sed '/^$/,$d' words)
-    variables+=("PATH=$PWD/bin:$PATH")
+    variables+=("PATH=$PWD/bin:$PATH" "VLOCK_CONFIG=$PWD/vlock.conf") # stands for the file in /etc
     mapfile -t commands < <(sed '1,/^$/d' words)
     [ "${#commands[@]}" -eq 4 ]
     dump=${commands[2]} alert=${commands[3]}

@@ -164,16 +164,33 @@ has_every_permission() {
     gives 69 run -n "$K" true
 }
 
+@test "the recipe 'A planned failover behind Sentinels' keeps a script's lock, a holder and a waiter" {
+    start_sentinel
+    prepare_example_hosts
+    follow Sentinel
+    start_holder -t 10m
+    stand A
+    sh -ec "$(code_block 'A planned failover behind Sentinels' sh)"
+    take -w 10m -t 1h "$K-script"
+    until_true 60 eval '[ "$(rig primary)" != "$PORT" ]'
+    until_true 60 "$VLOCK_BIN" owned --token "$TOKEN" "$K-script"
+    gives 75 run -n "$K" true
+    finish_holder
+    all_served H A
+}
+
 # The replicas are frozen until the primary waits for them, so they lack the lock until then.
-@test "the recipe 'A planned failover behind Sentinels' keeps the lock although the replicas lag" {
+@test "with the advised SHUTDOWN, that recipe also keeps the lock of a client that does not wait for lagging replicas" {
     start_sentinel --conf 'shutdown-timeout 600'
     prepare_example_hosts
     follow Sentinel
+    echo 'min-replicas = 0' >>vlock.conf
+    shutdown=$(grep -o 'valkey-cli [^`]* SHUTDOWN' "$TESTS/../docs/topologies.md")
     mapfile -t replicas < <(rig replicas)
     rig freeze "${replicas[@]}"
     start_holder -t 10m
     stand A
-    background sh -ec "$(code_block 'A planned failover behind Sentinels' sh)"
+    background sh -ec "$shutdown; $(code_block 'A planned failover behind Sentinels' sh)"
     until_true 60 grep -q 'Waiting for replicas' "$RIG/$PORT/log"
     rig revive "${replicas[@]}"
     until_true 60 eval '[ "$(rig primary)" != "$PORT" ]'
