@@ -47,7 +47,7 @@ OUTERS = {  # how the deploy acquires the lock, the options of the outer run, an
     'keeper step': ('export VLOCK_TOKEN_FILE="$PWD/token"; vlock acquire -t $TTL --keep-alive=$$ --token-file token $N',
                     '--owned', 'echo 0 >release.status; exit'),
 }
-CHILDREN = {'no option': '', 'wait': '--wait-children', 'leave': '--leave-children'}
+CHILDREN = {'no option': '', 'wait': '--wait-children', 'leave': '--leave-children', 'stop': '--stop-children'}
 INNERS = {'script': 'sh ../script', 'owned': 'vlock run --owned $N -- sh ../work',
           'reenter': 'vlock run --reenter $N -- sh ../work'}
 # The last two have a copy of the environment, as from at(1) or tmux: after the outer run has ended, and while it runs.
@@ -94,8 +94,12 @@ class Cell(NamedTuple):
         return self.event in OUTAGES + ('long work', 'stop')
 
     @property
+    def is_awaited(self) -> bool:
+        return self.when == 'background' and self.children in ('no option', 'wait')
+
+    @property
     def is_left_behind(self) -> bool:
-        return self.when == 'background' and self.children != 'wait'
+        return self.when == 'background' and not self.is_awaited
 
 
 class Seen(NamedTuple):
@@ -112,23 +116,22 @@ ANY_OVERLAP = ('brief overlap', 'lasting overlap')
 LIMITS: list[tuple[str, tuple[str, ...], Callable[[Cell], bool]]] = [  # the page, what it allows, and where
     ('vlock-guarantees(7), Somebody else changes the lock', ('brief overlap',), lambda c: c.event == 'break'),
     ('vlock-guarantees(7), release does not wait for a step', ('brief overlap',),
-     lambda c: c.event == 'command releases' or (c.event, c.outer) == ('deploy releases', 'bare step')),
+     lambda c: c.event == 'command releases'),
     ('vlock-guarantees(7), vlock itself is suspended or killed', ('no TERM',), lambda c: c.event == 'kill -9'),
     ('vlock-guarantees(7), A process outlives the lock', ANY_OVERLAP + ('silence',),
      lambda c: (c.outer, c.inner, c.when) == ('run', 'reenter', 'elsewhere')),
     ('vlock-guarantees(7), A process outlives the lock', ('brief overlap',),
      lambda c: (c.outer, c.when) == ('run', 'elsewhere')),
-    ('vlock-acquire(1), --if-held: a plain release frees the lock of a command at work', ANY_OVERLAP + ('silence',),
+    ('vlock-acquire(1): a release that names the token frees the lock at once', ANY_OVERLAP + ('silence',),
      lambda c: c.event == 'work releases' or (c.event, c.outer) == ('command releases', 'run')),
     ('vlock-run(1), --on-lost', ANY_OVERLAP, lambda c: c.tolerates_loss),
     ('vlock-run(1), --leave-children', ANY_OVERLAP + ('silence', 'failure'),
      lambda c: (c.children, c.inner) == ('leave', 'reenter') and c.when != 'foreground'),
-    ('vlock-run(1), DESCRIPTION: background processes are stopped', ('cut off',),
-     lambda c: c.is_left_behind and c.children == 'no option'),
-    ('vlock-run(1), EXIT STATUS: the lock was lost', ('refusal',),
-     lambda c: (c.outer, c.when) == ('run', 'late') and c.inner != 'script'),
+    ('vlock-run(1), --stop-children', ('cut off',), lambda c: c.children == 'stop'),
+    ('vlock-run(1), --owned: there is no token', ('refusal',),
+     lambda c: (c.outer, c.when, c.inner) == ('run', 'late', 'owned')),
     ('vlock-script(1), NESTED RUNS', ('cut off',),
-     lambda c: c.is_left_behind and c.inner != 'reenter' and (c.outer in ('run', 'bare step') or c.on_lost == 'warn')),
+     lambda c: c.is_left_behind and c.inner != 'reenter' and (c.outer == 'run' or c.on_lost == 'warn')),
 ]
 
 
@@ -169,12 +172,14 @@ def is_worth_running(c: Cell) -> bool:
         c.outer == 'run' and c.when == 'late' and c.event != 'no event',
         needs_command and c.when in ('foreground', 'late'),
         c.event == 'kill -9' and c.when in ('late', 'elsewhere'),
-        c.is_left_behind and c.children == 'no option' and not needs_command and c.event != 'no event',
+        c.children == 'stop' and not needs_command and c.event != 'no event',
         # thinned
-        c.children == 'wait' and c.when != 'background',
+        c.children in ('wait', 'stop') and c.when != 'background',
         c.on_lost != 'default' and (c.inner == 'owned' or c.outer == 'keeper step' or c.when == 'elsewhere'),
         c.when == 'elsewhere' and (c.inner == 'owned' or c.outer == 'keeper step'),
         c.event == 'long work' and c.when in ('foreground', 'elsewhere'),
+        # With stretched times, these would outlast the limit of the wait for background processes.
+        c.is_awaited and c.children == 'no option' and c.event in OUTAGES + ('long work',),
     ))
 
 
@@ -242,7 +247,7 @@ def relay(listener: socket.socket, link: threading.Event) -> None:
 
 def end_command(cell: Cell) -> None:
     tell('command', 'exit 0')
-    if cell.children != 'wait':
+    if not cell.is_awaited:
         expect('the end of the outer run', lambda: read('outer.status'))
 
 
@@ -274,7 +279,7 @@ def arrange(cell: Cell, ttl_s: int) -> None:
     if cell.event in OUTAGES:
         time.sleep(ttl_s / 4)
     if cell.when == 'background' and cell.event not in ('command releases', 'outage at the end'):
-        if cell.event != 'kill -9' or cell.children == 'wait':
+        if cell.event != 'kill -9' or cell.is_awaited:
             end_command(cell)
 
 
@@ -288,7 +293,7 @@ def disturb(cell: Cell, ttl_s: int, link: threading.Event) -> None:
     if cell.event == 'deploy releases':
         release(cell)
     elif cell.event.endswith('releases'):
-        tell(cell.event.split()[0], 'vlock release $N')
+        tell(cell.event.split()[0], 'vlock release --token "$VLOCK_TOKEN" $N')
     elif cell.event == 'kill -9':
         os.kill(int(read('outer.pid')), signal.SIGKILL)
     elif cell.event in OUTAGES:
