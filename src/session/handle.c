@@ -80,6 +80,11 @@ void handle_schedule_renewal(struct handle *h, int64_t at_ms) {
         lock_renew_by(&h->lock, at_ms - at_ms % step_ms);
 }
 
+/* The kernel searches a file's byte locks one by one, so 10,000 releases at once would take
+ * seconds. Beyond this many, a release still ends running steps, but does not bar one that is just
+ * starting. */
+enum { MAX_ROSTERS = 1024 };
+
 bool handle_must_wait_for_steps(struct session *s, struct handle *h) {
     struct grant *grant = h->grant;
     int64_t now_ms = clock_now_ms();
@@ -96,6 +101,10 @@ bool handle_must_wait_for_steps(struct session *s, struct handle *h) {
         }
         *grant->steps = roster_borrow();
         roster_open(grant->steps, &key, *grant->file ? grant->file : NULL);
+        if (++s->rosters > MAX_ROSTERS && !steps_any_running(grant->steps)) {
+            handle_allow_steps(s, h);
+            return false;
+        }
     }
     if (!steps_request_stop_and_check_if_any_left(grant->steps))
         return false;
@@ -105,12 +114,13 @@ bool handle_must_wait_for_steps(struct session *s, struct handle *h) {
     return true;
 }
 
-void handle_allow_steps(struct handle *h) {
+void handle_allow_steps(struct session *s, struct handle *h) {
     if (!h->grant || !h->grant->steps)
         return;
     roster_close(h->grant->steps);
     free(h->grant->steps);
     h->grant->steps = NULL;
+    s->rosters--;
 }
 
 void handle_begin_release(struct session *s, struct handle *h) {
@@ -126,7 +136,7 @@ void handle_reset_to_idle(struct session *s, struct handle *h) {
     timers_set(&s->timers, &h->timer, CLOCK_NEVER);
     store_lock_free(h->lock.at);
     h->lock.at = NULL;
-    handle_allow_steps(h);
+    handle_allow_steps(s, h);
     free(h->grant);
     h->grant = NULL;
     h->state = HANDLE_IDLE;

@@ -138,7 +138,7 @@ static void keep_lock_after_failed_release(struct session *s, struct handle *h,
 
     h->task = NULL;
     session_answer_error(s, task, &by->why);
-    handle_allow_steps(h);
+    handle_allow_steps(s, h);
     h->state = h->was_lost ? HANDLE_LOST : HANDLE_HELD;
     if (h->was_lost)
         return;

@@ -88,3 +88,17 @@ step_ends_first() {
     [ "$word" = lost ]
     hangs_up 0
 }
+
+@test "a session that releases thousands of locks at once still waits for a step" {
+    ! on_quorum || skip 'one store shows this'
+    session
+    asks 0 acquired acquire -t 1h --token mine "$K"
+    seq 1500 | sed "s/.*/& acquire -t 1h --token mine $K-&/" >&"$TO"
+    [ "$(head -n 1500 <&"$FROM" | grep -c ' 0 acquired ')" = 1500 ]
+    start_step --token mine
+    { seq 1500 | sed "s/.*/& release $K-&/" && echo "last release $K"; } >&"$TO"
+    [ "$(head -n 1500 <&"$FROM" | grep -c ' 0 released ')" = 1500 ]
+    step_ends_first
+    hear last
+    hangs_up 0
+}
