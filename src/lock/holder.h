@@ -37,13 +37,9 @@ void holder_describe(char *text, size_t size, const struct answer *answer);
  * the time zone. */
 bool holder_format_pause(char text[HOLDER_BYTES], const struct answer *answer, bool zone);
 
-/* Takes the answer to a request that created a pause, and returns what could end it early, or NULL.
- * Use it in a message that is printed anyway. */
+/* Takes the answer to a request that created a pause, and returns what could end it early, or
+ * NULL. */
 const char *holder_pause_caveat(const struct answer *answer);
-
-/* The same for a message of its own, which names a reboot only at a terminal: no setting prevents
- * that, and cron would mail it each time. */
-const char *holder_pause_caveat_if_worth_a_line(const struct answer *answer);
 
 /* Returns true if `answer` refused a client with this `limit` although the shared lock has room for
  * it. The cause is then an earlier waiter or a grace period. */

@@ -57,7 +57,8 @@ local function history_of(lock)
     keys.write(call, 'HDEL', 'success', 'once', 'until', 'period', 'plan', 'rested', 'serial',
                'skips', 'skipped')
     if keys.has_serial then -- the hash expires again, but outlasts a pause
-      keys.kept, keys.has_serial = digits(KEPT + math.min(math.max(left_ms or 0, 0), LONGEST_MS)), nil
+      keys.has_serial = nil
+      keys.kept = digits(KEPT + math.min(math.max(left_ms or 0, 0), LONGEST_MS))
       keys.write(try, 'PEXPIRE', keys.kept)
     end
     for _, field in ipairs({'result', 'behind', 'newest', 'outrun', 'died', 'when'}) do
