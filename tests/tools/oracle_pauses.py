@@ -50,9 +50,12 @@ def step_pause(hours):
     for name in names:
         if name in pauses and "--match" in words and not pauses[name].is_matched:
             coverage["spared"] += 1
+            status = EXIT_BUSY if pauses[name].hours < hours else status
         elif name in pauses and flags:
             coverage["refused"] += 1
             status = EXIT_BUSY
+        elif name in pauses and pauses[name].cause == "failure" and pauses[name].hours > hours:
+            coverage["spared"] += 1
         else:
             coverage["replaced" if name in pauses else "paused"] += 1
             record_pause(name, hours, "manual", "--match" in words)
