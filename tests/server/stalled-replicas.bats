@@ -103,6 +103,7 @@ has_stalled() { (($(grep -c '< WAIT: 1' "err.$1") >= 2)); }
     all_served H
 }
 
+# bats test_tags=asan
 @test "a session whose input closes during a stall releases its locks, and leaves no new one" {
     use_topology
     session -t 1h
