@@ -396,6 +396,31 @@ SHAPES=(
     done
 }
 
+@test "a daemon that uses the lock has ended before the release, however the command ends, and others live on" {
+    printf '%s\n' "eval \"\$(vlock script $K) exit 1\"" 'trap "sleep 0.5; : >cleaned; exit 1" TERM' \
+        'echo $$ >child.pid; while :; do sleep 0.05; done' >locked-script
+    for way in leaves crash cancel; do
+        without cleaned
+        case $way in
+        leaves) START='setsid sh locked-script' LAST='work helper &' start_job run --leave-children ;;
+        crash) START='setsid sh locked-script' LAST='sleep 1000 & kill -KILL $$' start_job run ;;
+        cancel) START='setsid sh locked-script' LAST='wait' start_job run && kill "$MAIN" ;;
+        esac
+        gives 0 run -q "$K" -- test -e cleaned
+        until_true 30 is_over "$MAIN"
+        wait "$MAIN" || :
+        has err 'left a script or step running under its lock'
+        is_alive daemon
+        [ $way != leaves ] || is_alive helper
+        finish
+    done
+    START='setsid sh locked-script' start_wait run
+    gives 0 stop --yes "$K"
+    is_no_more "$(<child.pid)"
+    ends 79 "$MAIN"
+    finish
+}
+
 @test "a daemon does not use the lock that --hold-for keeps after its run" {
     echo 'eval "$(vlock script -n "$VLOCK_NAME") exit 1"; : >entered' >task
     cat >service <<'SH'

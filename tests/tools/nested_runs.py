@@ -115,7 +115,7 @@ class Seen(NamedTuple):
 ANY_OVERLAP = ('brief overlap', 'lasting overlap')
 LIMITS: list[tuple[str, tuple[str, ...], Callable[[Cell], bool]]] = [  # the page, what it allows, and where
     ('vlock-guarantees(7), Somebody else changes the lock', ('brief overlap',), lambda c: c.event == 'break'),
-    ('vlock-guarantees(7), release does not wait for a step', ('brief overlap',),
+    ('vlock-acquire(1), A release ends the steps', ('brief overlap',),
      lambda c: c.event == 'command releases'),
     ('vlock-guarantees(7), vlock itself is suspended or killed', ('no TERM',), lambda c: c.event == 'kill -9'),
     ('vlock-guarantees(7), A process outlives the lock', ANY_OVERLAP + ('silence',),
