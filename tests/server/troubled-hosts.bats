@@ -47,3 +47,13 @@ commands_go_on() {
     commands_go_on
     refuses_slots LOADING
 }
+
+@test "list goes on to the next host if the first is a replica that is busy with a script" {
+    start_hosts --conf 'busy-reply-threshold 1'
+    FIRST=$(rig replicas "$K")
+    export VLOCK_URL=valkey+cluster://127.0.0.1:$FIRST,localhost:${primaries[0]}
+    background valkey-cli -p "$FIRST" eval 'while true do end' 0
+    until_true 30 refuses_slots BUSY
+    gives 0 list
+    [[ $output == *"$K"* ]]
+}
