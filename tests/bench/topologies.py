@@ -81,6 +81,10 @@ class Session:
 def measure_round_trips(single_server, cluster, sentinel):
     owner = cluster.primary("job")
     other = next(node for node in cluster.primaries() if node is not owner)
+    for topology in cluster, sentinel:
+        trips.measure(VLOCK, "-u", topology.url(), "job")  # a replica is in sync once it has acknowledged a write
+        rig.wait_until(lambda: ",offset=0," not in topology.primary("job").ask("INFO", "replication"),
+                       "the replicas are in sync")
     print_table_header("before CMD starts", "connections", "round trips")
     for title, *options in [("one server", single_server.url()),
                             ("cluster, the URL names the lock's node", cluster.plain_url(owner)),
