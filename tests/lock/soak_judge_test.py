@@ -13,7 +13,7 @@ from soak_judge import (DURING_PAUSE, GRACE_MESSAGE, SERIAL_LOST_WARNING, MAY_RE
                         EXIT_NO_MATCH, NOT_PAUSED_WARNING, RULES, verdict)
 from soak_record import (RESULTS_LOST, UNLIMITED, DISCONNECT, DATA_LOSS, EMPTY_RESTART, FAILOVER,  # noqa: E402
                          GROUP_SIGNALS, HARMLESS, SLOT_MIGRATION, NO_REPLICA, OUTAGE, UNRESPONSIVE, IN_RESTART_GRACE,
-                         Call, Fault, Record, Turn, load, save)
+                         FROZEN_REPLICA, UNREPLICATED, Call, Fault, Record, Turn, load, save)
 
 
 def held_lock(start, end, fence, kind="run", name="a", **fields):
@@ -57,11 +57,11 @@ def make_record(*entries, **facts):
     def entries_of_type(kind):
         return [it for it in entries if isinstance(it, kind)]
     return Record(turns=entries_of_type(Turn), calls=entries_of_type(Call), faults=entries_of_type(Fault),
-                  stalls=entries_of_type(tuple), trip=0.2, **facts)
+                  stalls=entries_of_type(tuple), trip=0.2, **{"mixed": True, **facts})
 
 
 EFFECTS = OUTAGE, UNRESPONSIVE, DISCONNECT, NO_REPLICA, SLOT_MIGRATION, FAILOVER, DATA_LOSS, RESULTS_LOST, \
-    EMPTY_RESTART, IN_RESTART_GRACE
+    EMPTY_RESTART, IN_RESTART_GRACE, FROZEN_REPLICA, UNREPLICATED
 UNRELATED_EVENTS = {"nothing": [], "faults of another lock": [fault(it, -9, 99, tags=("z",)) for it in EFFECTS],
                     "earlier and later faults": [fault(it, at, at + 9) for it in EFFECTS for at in (-10, 30)],
                     "earlier and later stalls": [(-10, -1), (30, 39)],
@@ -121,6 +121,9 @@ class JudgeTest(unittest.TestCase):
         self.assert_finds(None, *waited, fault(FAILOVER, 18.2, 19.9))
         self.assert_finds(None, *both, fault(FAILOVER, 1, 2))
         self.assert_finds("overlaps", *both, fault(FAILOVER, 1, 2), sure=True)
+        self.assert_finds("overlaps", *both, fault(FAILOVER, 1, 2), mixed=False)
+        self.assert_finds(None, *both, fault(UNREPLICATED, 1, 2), mixed=False)
+        self.assert_finds("overlaps", *both, fault(UNREPLICATED, 1, 2), sure=True)
         self.assert_finds("overlaps", *both, fault(FAILOVER, 1, 2, tags=("b",)))
         self.assert_finds("overlaps", held_lock(1, 2, 1), held_lock(3, 4, 2, crowded=("a",)))
 
@@ -260,7 +263,7 @@ class JudgeTest(unittest.TestCase):
     def test_a_waiter_may_time_out_if_a_failover_lost_its_own_grant(self):
         failover = fault(FAILOVER, 0, 5), fault(OUTAGE, 2, 4)
         self.assert_finds(None, refused_run(1, 9, wait=8, ttl=6, said=GRACE_MESSAGE), *failover, sure=True)
-        self.assert_finds("false refusals", refused_run(1, 9, wait=8, ttl=6, said=GRACE_MESSAGE), *failover)
+        self.assert_finds(None, refused_run(1, 9, wait=8, ttl=6, said=GRACE_MESSAGE), *failover)
         self.assert_finds("false refusals", refused_run(1, 9, wait=8, ttl=6, said=GRACE_MESSAGE), failover[1],
                           sure=True)
         self.assert_finds("false refusals", refused_run(1, 9, wait=8, ttl=2, said=GRACE_MESSAGE), *failover, sure=True)
@@ -507,8 +510,8 @@ class JudgeTest(unittest.TestCase):
         for excuse in [held_lock(1, 9, 1)], restart_faults(2, down=4):
             self.assert_finds(None, waited, *excuse)
         waited.said = GRACE_MESSAGE
-        self.assert_finds(None, waited, fault(FAILOVER, 2, 3), sure=True)
-        self.assert_finds("failures", waited, fault(FAILOVER, 2, 3))
+        self.assert_finds(None, waited, fault(FAILOVER, 2, 3))
+        self.assert_finds("failures", waited)
 
     def test_a_half_written_pause_may_block_the_lock_for_one_ttl(self):
         half_written = operator_call("pause", 2), fault(FAILOVER, 1, 3), operator_call("resume", 9)

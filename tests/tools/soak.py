@@ -55,7 +55,8 @@ def make_crowds(kind, topology, faults, directory):
         return [server, crowd("local", "-u", f"local:{directory}/locks", features=FEATURES - {"login"})]
     if kind.startswith("quorum"):
         return [crowd("quorum", features=set(), trips=3)]
-    return [crowd("sure", f"--min-replicas={topology.replica_count}", sure=True, trips=3), crowd("plain")]
+    return [crowd("sure", f"--min-replicas={topology.replica_count}", sure=True, trips=3),
+            crowd("plain", mixed="older" in programs, trips=4)]
 
 
 def marked():

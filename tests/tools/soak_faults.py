@@ -9,6 +9,7 @@ import time
 import rig
 from soak_crowd import LONG_TTL, HASH_TAGS, TTL, Client
 from soak_record import (RESULTS_LOST, DISCONNECT, DATA_LOSS, EMPTY_RESTART, FAILOVER, HARMLESS, SLOT_MIGRATION,
+                         FROZEN_REPLICA, UNREPLICATED,
                          NO_REPLICA, OUTAGE, RESTART_GRACE, UNRESPONSIVE, IN_RESTART_GRACE, Fault, merged, now)
 
 
@@ -180,7 +181,8 @@ class FailoverFaults(FaultInjector):
             self.record_failover("a failover by itself", began, tags)
 
     def record_failover(self, what, began, tags=()):
-        self.record += [Fault(what, FAILOVER, began, now(), tags), Fault(what, OUTAGE, began, now())]
+        self.record += [Fault(what, FAILOVER, began, now(), tags), Fault(what, UNREPLICATED, began, now(), tags),
+                        Fault(what, OUTAGE, began, now())]
 
     def random_shard(self):
         """Returns a random hash tag, and all hash tags that are on the same primary."""
@@ -190,6 +192,8 @@ class FailoverFaults(FaultInjector):
     def wait_for_replicas(self):
         for tag in HASH_TAGS:
             self.topology.synced(tag)
+            rig.wait_until(lambda: ",offset=0," not in self.topology.primary(tag).ask("INFO", "replication"),
+                           "the primary knows that its replicas are in sync")
 
     def pauses(self):
         key, tags = self.random_shard()
@@ -212,7 +216,7 @@ class FailoverFaults(FaultInjector):
         key, tags = self.random_shard()
         began, primary = now(), self.topology.primary(key)
         self.replaced = primary
-        with self.recording_effects(FAILOVER, NO_REPLICA, tags=tags):
+        with self.recording_effects(FAILOVER, NO_REPLICA, *[UNREPLICATED] * loses_writes, tags=tags):
             self.wait_for_replicas()
             if loses_writes:
                 self.topology.detach(*self.topology.replicas(key))
@@ -238,8 +242,9 @@ class FailoverFaults(FaultInjector):
 
     def lost_replicas(self):
         key, tags = self.random_shard()
-        with self.recording_effects(NO_REPLICA, tags=tags):
-            self.rand.choice([self.topology.kill, self.freeze])(self.rand.choice(self.topology.replicas(key)))
+        take_down = self.rand.choice([self.topology.kill, self.freeze])
+        with self.recording_effects(NO_REPLICA, *[FROZEN_REPLICA] * (take_down == self.freeze), tags=tags):
+            take_down(self.rand.choice(self.topology.replicas(key)))
             self.sleep_randomly(2 * TTL, 0.5 * TTL)
             self.heal()
 

@@ -16,6 +16,7 @@ import signal
 
 from soak_record import (RESULTS_LOST, CONNECT_TIMEOUT, DISCONNECT, DATA_LOSS,
                          EMPTY_RESTART, FAILOVER, FREEZE_SECONDS, GROUP_SIGNALS, KILL_AFTER, SLOT_MIGRATION,
+                         FROZEN_REPLICA, UNREPLICATED,
                          NO_REPLICA, OUTAGE, UNRESPONSIVE, STOP_WAIT, IN_RESTART_GRACE, Call, merged)
 
 MAX_STALLED_FRACTION = 0.2  # a call or a second is not judged if the machine stalled for more of it than this
@@ -57,8 +58,8 @@ class Judge:
     def __init__(self, record):
         self.record, self.stalls = record, merged(record.stalls)
         self.stall_ends = [ended for _, ended in self.stalls]
-        self.outage_effects = UNREACHABLE | {NO_REPLICA} if record.sure else UNREACHABLE
-        self.loss_effects = {DATA_LOSS} if record.sure else {DATA_LOSS, FAILOVER}
+        self.outage_effects = UNREACHABLE | {NO_REPLICA if record.sure else FROZEN_REPLICA}
+        self.loss_effects = {DATA_LOSS} if record.sure else {DATA_LOSS, FAILOVER if record.mixed else UNREPLICATED}
         self.turns, self.calls = collections.defaultdict(list), collections.defaultdict(list)
         for turn in record.turns:
             for name in turn.names:
@@ -163,7 +164,8 @@ class Judge:
                 direct = reconnected = reconnected + turn.ttl / 6
             if self.faults_during({DATA_LOSS}, turn.names, self.earliest_last_renewal(turn), due + renewal_window):
                 direct = reconnected = reconnected + RECLAIM_TRIPS * self.record.trip
-            first, *others = self.healthy_durations(self.outage_effects, turn.names, due, due + renewal_window)
+            first, *others = self.healthy_durations(self.outage_effects - {FROZEN_REPLICA}, turn.names, due,
+                                                    due + renewal_window)
             if first < direct and all(seconds < reconnected for seconds in others):
                 return True
             due += 0.05
@@ -565,7 +567,7 @@ class Judge:
         """True if a failover may have lost this waiter's own grant before a replica acknowledged it. The waiter then
         cannot know who else got the lock, and waits for one more TTL."""
         deadline = turn.began + turn.wait
-        return self.record.sure and self.faults_during({FAILOVER}, turn.names, turn.began, deadline) and \
+        return self.faults_during({FAILOVER}, turn.names, turn.began, deadline) and \
             any(max(self.healthy_durations(self.outage_effects | {SLOT_MIGRATION}, turn.names,
                                            max(fault.began, turn.began), deadline)) < turn.ttl + self.request_time(True)
                 for fault in self.faults_during({OUTAGE}, turn.names, turn.began, deadline))
@@ -732,7 +734,7 @@ class Judge:
         if call.verb == "pause" and self.faults_during({IN_RESTART_GRACE}, call.names,
                                                        call.began + CONNECT_TIMEOUT - RECONNECT_GRACE, call.ended):
             return "a young server"
-        if call.verb == "pause" and GRACE_MESSAGE in call.said and self.record.sure and \
+        if call.verb == "pause" and GRACE_MESSAGE in call.said and \
                 self.faults_during({FAILOVER}, call.names, call.began, call.ended):
             return "paused"  # see may_wait_out_own_lost_grant()
         return any((call.verb == "pause" or DURING_PAUSE in turn.options) and

@@ -26,6 +26,8 @@ OUTAGE = "outage"          # requests fail or wait, and connections break
 UNRESPONSIVE = "silence"        # the server does not answer, but connections stay open
 DISCONNECT = "cut"                # connections break, but new ones work
 NO_REPLICA = "no replica"  # a replica is down, which is an outage only for clients with --min-replicas
+FROZEN_REPLICA = "frozen replica"  # it delays the grants of every client, and must stop no job of a default one
+UNREPLICATED = "unreplicated"  # a failover without a replica in sync: only --min-replicas keeps the writes
 SLOT_MIGRATION = "moving"          # a cluster slot migrates: holders can renew, but nobody can acquire
 FAILOVER = "failover"      # writes during the fault may be lost, unless replicas have acknowledged them
 DATA_LOSS = "data loss"    # writes during the fault may be lost
@@ -120,6 +122,7 @@ class Turn:
 class Record:
     """What one group of clients has done, with the faults of its store and the stalls of the machine."""
     sure: bool = False    # its clients have --min-replicas with all replicas
+    mixed: bool = False   # some of its clients are the last release, which by default waits for no replica
     trips: int = 1        # the round trips of a renewal that meets no fault
     trip: float = 0       # the longest time that the network adds to a round trip
     turns: list = dataclasses.field(default_factory=list)
