@@ -19,8 +19,7 @@ static const struct unit units[] = {
     {"s", 1000, {"sec", "secs", "second", "seconds"}},
     {"ms", 1, {"msec", "msecs"}},
 };
-/* Formatting starts at DAYS and never writes weeks: an older vlock, which has no such unit, may
- * read the text from VLOCK_TTL or a token file. */
+/* Formatting starts at DAYS: weeks are read, but never written. */
 enum { UNITS = sizeof units / sizeof *units, DAYS = 1, SECONDS = 4 };
 
 static bool is_digit(char c) {

@@ -2,8 +2,8 @@
  *
  * Without --note and VLOCK_NOTE, the default note is the URL of the CI job, else "USER: PROGRAM".
  * It never contains the program's arguments, which may be secret. The note of `run --hold-for` ends
- * with "--hold-for DUR". This suffix is a stored format and must not change: other vlocks, also
- * older ones, recognize by it that a lock outlives its command and is not stale. */
+ * with "--hold-for DUR". This suffix is a stored format and must not change: other clients
+ * recognize by it that a lock outlives its command and is not stale. */
 #ifndef VLOCK_LOCK_NOTE_H
 #define VLOCK_LOCK_NOTE_H
 

@@ -1,6 +1,6 @@
 /* pause.h - a pause: a grant that no process holds, and that only keeps others out.
  *
- * To a store, to an older vlock and to redis-py, a pause is an exclusive lock with a TTL. It
+ * To a store and to redis-py, a pause is an exclusive lock with a TTL. It
  * differs from a job only in its token, which has a PID that no process can have. So no --note can
  * make a job look like a pause. These two PIDs and the note "paused by USER[: WHY]" are a stored
  * format, and so is what pause_encode_options_in_token() writes.

@@ -15,7 +15,7 @@
 #define HEX_DIGITS "0123456789abcdef"
 #define HOST_KEEP  "._-"
 #define NOTE_KEEP  "._-/+@,"
-#define FIRST_KEEP NOTE_KEEP "=" /* the first vlock did not encode '='; still accepted */
+#define FIRST_KEEP NOTE_KEEP "=" /* stored tokens of the preview have a bare '=' in the note */
 
 enum {
     RANDOM_BYTES = 16,

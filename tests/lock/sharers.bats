@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Stress test: many clients with different slot limits use one lock, while tools/sharers.py counts the concurrent
-# holders. releases.bats and last-release.bats repeat it with earlier releases.
+# holders. last-release.bats repeats it beside the last release.
 # also on: valkey redis cluster sentinel
 
 load ../lib/helpers

@@ -1,8 +1,8 @@
 -- Detects and records dead holders: those whose lease has expired without a release.
 --
 -- Reads and writes these long strings (names.lua) in the fence hash, and logs events (events.lua):
---       who   'GRANTS NAME': the lock's grant count and the name of its last holder. Older vlock
---             versions raise the count without writing `who`, so a different count invalidates it.
+--       who   'GRANTS NAME': the lock's grant count and the name of its last holder. In old data
+--             the count may have grown without `who`, so a different count invalidates it.
 --             For a shared lock, whose list of holders expires with it, `who` is
 --             'GRANTS NAME FENCE' of one holder that would then count as dead.
 --             'GRANTS NOBODY' means that no holder would; a paused lock has that value, too
@@ -10,8 +10,8 @@
 -- A shared lock may store a list of its unfinished holders in the pieces that follow `who`. Each
 -- entry is 'FENCE NAME', or UNCONFIRMED_ENTRY for a hand-off that the waiter has not confirmed.
 --
--- Relies on: every release, break and stop to delete the field `grant`. Also on older vlock
--- versions to delete the list when they rewrite `who`, so that it never has a holder that has left.
+-- Relies on: every release, break and stop to delete the field `grant`. Also on every write of
+-- `who` to delete the list, so that it never has a holder that has left.
 local function deaths_of(lock)
   local UNCONFIRMED_ENTRY = '0 CLAIM'
   local long_strings, dead_holders = texts_of(lock.keys), {}

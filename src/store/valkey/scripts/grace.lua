@@ -8,8 +8,8 @@
 --                holders then shared the lock (0: it was exclusive, or the number is unknown)
 --       back     'FENCE SHARES RUN': the highest reclaimed fencing token, the number of reclaimed
 --                shares (0: an exclusive lock), and the server's run id at that time
--- Relies on: all other queue pauses lasting at most BACK_MS. vlock 1.0.0 does not write `grace`, so
--- its grace periods are recognized by their length.
+-- Relies on: all other queue pauses lasting at most BACK_MS. So a grace period that is stored
+-- without the field `grace`, as in data of 1.0.0, is recognized by its length.
 local function grace_of(lock)
   local keys, grace_period = lock.keys, {}
 

@@ -125,7 +125,7 @@ local function shares_of(lock)
   -- Returns 'FENCE TTL LIMIT SLOT TOKEN', followed by the holder's name if it is being stopped.
   local function format_share(share)
     local ttl_ms = digits(shares.ttl_until(share.expiry_ms))
-    -- Stopping a holder stores its name in `extend_ids`, but older vlock versions leave the request
+    -- Stopping a holder stores its name in `extend_ids`, but old data may still have the request
     -- ids there. Only a name contains a colon.
     local has_holder_name =
       string.sub(share.token, 1, #STOP) == STOP and string.find(share.extend_ids, ':')

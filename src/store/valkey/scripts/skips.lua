@@ -5,7 +5,7 @@
 --       skipped   the time of the last skip
 --       skippers  prefixes of the request ids of recent skips, so that a retry is not counted again
 --       behind    a long string (names.lua), 'SKIPS NAME': the count and the name of a holder at
---                 the last skip. Older vlock versions do not update it
+--                 the last skip. It is outdated if its count is not `skips`
 -- Relies on: no duplicate of a request arriving more than MARK_MS late.
 local function skips_of(lock)
   local keys, skipped_jobs = lock.keys, {}
