@@ -44,6 +44,7 @@ info_has() { [[ $(rig on "$1" info replication) == *"$2"* ]]; }
     examine --min-replicas 1
     findings_name_servers replicas ok "$PORT" "$other"
     rig on "$other" cluster migration cancel all
+    pkill -KILL -P "$(rig pid "$PORT")" || : # the child that sends the slot
 }
 
 @test "Sentinels and a cluster need no setting for their replicas, unless the wait is turned off" {

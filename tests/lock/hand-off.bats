@@ -19,7 +19,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     stop_them B
     leave A
     is_so "$K" '.acquisitions == 1 and .last_run.stale == false'
-    gives 75 -u "$no_publish_url" acquire -n "$K" # tries the same hand-off
+    gives 75 -u "$no_publish_url" acquire -t 60 -n "$K" # tries the same hand-off
     is_so "$K" '.acquisitions == 1 and .last_run.stale == false'
     [ "$(cli hget "$(beside "$K" fence)" fence)" = "$(variable A VLOCK_FENCE)" ]
     [ "$(cli hexists "$(beside "$K" fence)" grant)" = 0 ]

@@ -25,7 +25,7 @@ setup_file() { start_store valkey; }
     own_server
     freeze "$SERVER_PID"
     pids=()
-    for words in "stop --yes $K" "wait $K" "run --slots 3 --take 2 $K true" "acquire --any $K,b"; do
+    for words in "stop --yes $K" "wait $K" "run --slots 3 --take 2 $K true" "acquire -t 60 --any $K,b"; do
         for wait in 10ms 300ms; do
             # shellcheck disable=SC2086 # split into words on purpose
             background "$VLOCK_BIN" --connect-timeout 1h --reply-timeout 1h -w $wait $words
@@ -39,6 +39,6 @@ setup_file() { start_store valkey; }
 @test "-w also ends an acquire --any whose request for a free lock gets no reply" {
     start_proxy
     rule 'hold user='
-    gives 69 -u "$PROXY_URL" --connect-timeout 1h --reply-timeout 1h acquire -w 1s --any "$K,b"
+    gives 69 -u "$PROXY_URL" --connect-timeout 1h --reply-timeout 1h acquire -t 60 -w 1s --any "$K,b"
     touch "$PROXY/go"
 }

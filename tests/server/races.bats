@@ -353,7 +353,7 @@ foreign_holds() { cli set "$K" foreign px 600000 >/dev/null; }
     foreign_holds
     for _ in 1 2 3 4 5; do
         rule none
-        vlock -q -u "$PROXY_URL" acquire -w 2s "$K"
+        vlock -q -u "$PROXY_URL" acquire -t 60 -w 2s "$K"
         proxy_settles
         [ "$status" -eq 69 ] || break # else it had no answer at all
     done
@@ -361,7 +361,7 @@ foreign_holds() { cli set "$K" foreign px 600000 >/dev/null; }
     joins=$(grep '^[0-9]' "$PROXY/log" | grep -n EVALSHA | sed -n '2s/:.*//p')
     for _ in 1 2 3 4 5; do
         rule "late $joins"
-        vlock -q -u "$PROXY_URL" --reply-timeout 200ms acquire -w 600ms "$K"
+        vlock -q -u "$PROXY_URL" --reply-timeout 200ms acquire -t 60 -w 600ms "$K"
         case $status in 69 | 75) ;; *) return 1 ;; esac
         ! has "$PROXY/log" fired || break # else it had no answer to its first question
     done

@@ -146,6 +146,8 @@ has_stalled() { (($(grep -c '< WAIT: 1' "err.$1") >= 2)); }
     until_true 30 are_in_sync 0
     gives 0 -vv run -n "$K" -- true
     hides WAIT
+    rig on "$PRIMARY" config set rdb-key-save-delay 0
+    pkill -KILL -P "$(rig pid "$PRIMARY")" || : # the child that writes the snapshot
 }
 
 @test "a holder that lacks a replica goes on while a majority of the Sentinels names its primary, and no longer" {
