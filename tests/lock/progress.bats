@@ -102,7 +102,7 @@ hold() { # for another process than this shell, whose own runs would get further
 
 @test "a wait that ends in vain says who holds the lock, and for how long it has waited" {
     hold
-    for command in 'run -w 4500ms' 'acquire -w 4500ms' 'wait -w 4500ms'; do
+    for command in 'run -w 4500ms' 'acquire -t 60 -w 4500ms' 'wait -w 4500ms'; do
         words=()
         [[ $command != run* ]] || words=(true)
         # shellcheck disable=SC2086 # words
