@@ -116,6 +116,8 @@ static void record_pending_signals(const struct main_process *self) {
 static void forward_signal_to_guard(const struct main_process *self,
                                     const struct signalfd_siginfo *info) {
     bool alone = info->ssi_signo == SIGHUP && getsid(0) == getpid();
+    /* The kernel also sends ALRM, for a timer that we have inherited. */
+    bool of_terminal = info->ssi_code == SI_KERNEL && info->ssi_signo != SIGALRM;
 
     record_received_signal(self, (int)info->ssi_signo);
     self->shared->reading.ssi_signo = 0;
@@ -124,8 +126,8 @@ static void forward_signal_to_guard(const struct main_process *self,
     guard_enqueue_signal(&self->shared->main_signals,
                          &(struct signal_record){.signo = (int)info->ssi_signo,
                                                  .sender = (pid_t)info->ssi_pid,
-                                                 .terminal = info->ssi_code == SI_KERNEL && !alone,
-                                                 .hang_up = info->ssi_code == SI_KERNEL && alone});
+                                                 .terminal = of_terminal && !alone,
+                                                 .hang_up = of_terminal && alone});
     kill(self->guard, GUARD_WAKE);
 }
 

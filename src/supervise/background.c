@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "supervise/supervise.h"
+#include "supervise/relay.h"
 
 enum {
     /* Without a limit, a process that never ends would keep the lock for good, and under cron
@@ -100,6 +100,16 @@ static bool is_job_still_working(struct supervised *s) {
     return true;
 }
 
+/* After Ctrl-C or a hang-up, a process that handles the signal may take its time to give up. Only
+ * its exit status shows that, so it keeps the usual limit. */
+static bool is_time_up(struct supervised *s) {
+    int64_t now_ms = clock_now_ms();
+
+    return now_ms >= s->background.since_ms + LIMIT_MS ||
+           (now_ms >= s->background.until_ms &&
+            !relay_any_handles_group_signal(s, guard_received_termination_signal(s->guard, false)));
+}
+
 /* If the wait is over, this also checks the main process's pending signals: a signal to the whole
  * group may have killed the processes before the main process has read it. */
 static struct wait_facts gather_facts(struct supervised *s, bool any_left) {
@@ -107,10 +117,9 @@ static struct wait_facts gather_facts(struct supervised *s, bool any_left) {
                                .has_failed = s->end.status != 0};
 
     facts.is_working = any_left && (facts.is_unlimited || is_job_still_working(s));
+    facts.is_over = !facts.is_working || (!facts.is_unlimited && is_time_up(s));
     background_check_reaped(s); /* a look at the tree reaps, too */
     facts.has_lost_work = s->background.has_lost_work;
-    facts.is_over =
-        !facts.is_working || (!facts.is_unlimited && clock_now_ms() >= s->background.until_ms);
     facts.signo = guard_received_termination_signal(s->guard, facts.is_over);
     return facts;
 }

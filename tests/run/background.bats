@@ -347,6 +347,28 @@ SHAPES=(
     last_run_is stopped
 }
 
+@test "work that takes its time to give up after a signal in the wait is no success either" {
+    echo 'trap "sleep 1; exit 1" HUP; : >trapped; while :; do sleep 0.05; done' >upload
+    START='nohup' LAST='sh upload &' start_wait run --once 1d
+    until_true 30 test -e trapped
+    kill -HUP -- "-$MAIN"
+    ends 129 "$MAIN"
+    is_alive child
+    finish
+    last_run_is stopped
+}
+
+@test "a cancel ends a job that runs in a session of its own, as under su, but not a daemon" {
+    echo 'setsid sh -c "work tool; :" & trap "kill $!; wait $!; exit 1" TERM; : >trapped; wait' >like-su
+    LAST='. ./like-su' start_job run
+    until_true 30 test -s tool.pid -a -e trapped
+    kill -TERM "$MAIN"
+    ends 1 "$MAIN"
+    was_stopped tool
+    is_alive daemon
+    finish
+}
+
 # bats test_tags=same
 @test "a terminal is told of the wait, and Ctrl-C leaves a good deploy its server and no pause" {
     open_terminal

@@ -100,6 +100,9 @@ print(os.WTERMSIG(status), os.WCOREDUMP(status))' "$VLOCK_BIN" run "$K" -- sh -c
     kill -ALRM "$JOB"
     ends 142 "$JOB"
     [ ! -s err ]
+    observe python3 -c 'import os, signal, sys; signal.alarm(1); os.execv(sys.argv[1], sys.argv[1:])' \
+        "$VLOCK_BIN" run "$K" -- sleep 100
+    [ "$status" -eq 142 ]
     is_free "$K"
 }
 

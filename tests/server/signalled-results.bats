@@ -43,7 +43,6 @@ outlast_short_retries() { gives 69 wait -w 4s "$K"; }
         [[ $label == *-none ]] || send_signal "${label#*-}" "$label"
     done
     stop_server
-    gives 69 wait -w 6s "$K" # for five seconds after HUP or QUIT, status 0 may be no success
     open_gate
     for label in "${giving_up[@]}"; do
         goes "${statuses[${label%-*}]}" "$label"
@@ -58,8 +57,10 @@ outlast_short_retries() { gives 69 wait -w 4s "$K"; }
     for label in "${retrying[@]}"; do
         kind=${label%-*}
         goes "${statuses[$kind]}" "$label"
+        wanted=${recorded[$kind]}
+        [[ $label != success-@(HUP|QUIT) ]] || wanted=.paused # a cancel is no success
         not has "err.$label" 'could not be released'
-        is_so "$label" "${recorded[$kind]} and .last_run.status == ${statuses[$kind]}"
+        is_so "$label" "$wanted and .last_run.status == ${statuses[$kind]}"
     done
     gives 0 run --once 1d once-none -- false
 }
