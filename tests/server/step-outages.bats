@@ -25,15 +25,14 @@ setup_file() { start_store "$(server_of_this_file)"; }
     done
 }
 
-@test "if the server cannot tell the TTL of a bare token, reacquire and a step warn" {
+@test "if the server cannot tell the TTL of a bare token, reacquire asks for -t, and a step goes on" {
     take -t 2h "$K"
     gives 0 extend --replace --token "$TOKEN" "$K" 10m
     cli del "$(beside "$K" fence)"
     install -m 600 /dev/stdin conf <<<'ttl = 1h'
-    VLOCK_TOKEN=$TOKEN gives 0 reacquire --config conf "$K"
-    says "cannot tell the lock's TTL" ' -t'
+    VLOCK_TOKEN=$TOKEN gives 65 reacquire --config conf "$K"
+    says 'no TTL to go back to' 'use -t'
     VLOCK_TOKEN=$TOKEN gives 0 run --owned "$K" -- true
-    says "cannot tell the lock's TTL" ' -t'
 }
 
 PERSISTENCE=(--appendonly yes --appendfsync always)
@@ -118,7 +117,7 @@ acquire_and_stop_server() {
     own_server
     stop_server
     for command in acquire wait; do
-        gives 69 "$command" -w none "$K"
+        VLOCK_TTL=60 gives 69 "$command" -w none "$K"
         says 'use -w DUR'
         gives 69 "$command" -w 100ms "$K"
         hides 'use -w DUR'
