@@ -92,7 +92,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
     take -t 1h "$K"
     gives 75 acquire -t 1h "$K"
     says deadlock
-    gives 0 release --token "$TOKEN" "$K"
+    VLOCK_TOKEN_FILE=other gives 0 release --token "$TOKEN" "$K"
     for lock in "$K" "--any=$K-first,$K"; do
         gives 65 acquire -t 1h "$lock"
         says 'VLOCK_TOKEN_FILE has an old token' --token-file
@@ -188,6 +188,41 @@ setup_file() { start_store "$(store_of_this_file)"; }
         observe env -u VLOCK_URL vlock run -u "$store" --hide-store "$K" -c "$line"
         [ "$status/$stderr" = 0/ ]
     done
+}
+
+@test "inside a step, that refusal advises a release after the step" {
+    gives 0 acquire -t 1h --token-file token "$K"
+    gives 66 run --token-file token "$K" -- "$VLOCK_BIN" release "$K"
+    says 'release it after this step'
+    hides printenv
+}
+
+@test "an early release of a run's lock first ends a --reenter run under it" {
+    cat >job <<'END'
+"$VLOCK_BIN" run --reenter "$K" -c 'trap "\"$VLOCK_BIN\" locked \"$K\" && touch ended-under-lock; exit" TERM
+    touch began; while :; do sleep 0.05; done' &
+until [ -e began ]; do sleep 0.05; done
+"$VLOCK_BIN" release --token "$VLOCK_TOKEN" "$K" && test -e ended-under-lock
+END
+    gives 0 run "$K" -- sh job
+}
+
+@test "a release by --token removes the file that acquire has written for VLOCK_TOKEN_FILE, and no other" {
+    export VLOCK_TOKEN_FILE=$PWD/token
+    for _ in first second; do
+        gives 0 acquire -t 1h "$K"
+        own=$output
+        gives 0 acquire -t 1h "$K-other"
+        gives 0 release --token "$output" "$K-other"
+        [ -e token ]
+        gives 0 release --token "$own" "$K"
+        [ ! -e token ]
+    done
+}
+
+@test "acquire says why the VLOCK_TTL of another lock does not count" {
+    VLOCK_TTL=10m gives 64 run "$K" -- "$VLOCK_BIN" acquire "$K-other"
+    says 'VLOCK_TTL is that of another lock' '-t TTL'
 }
 
 @test "a token file with the sticky bit opens" {

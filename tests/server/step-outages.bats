@@ -119,7 +119,7 @@ acquire_and_stop_server() {
     for command in acquire wait; do
         VLOCK_TTL=60 gives 69 "$command" -w none "$K"
         says 'use -w DUR'
-        gives 69 "$command" -w 100ms "$K"
+        VLOCK_TTL=60 gives 69 "$command" -w 100ms "$K"
         hides 'use -w DUR'
     done
 }
