@@ -474,3 +474,24 @@ print_line_in_each_form() {
     prints "$edited"
     says 'restore it by hand'
 }
+
+@test "a common flock file is found behind the crontab's variables, and under either name of /run/lock" {
+    while IFS='|' read -r variable first second; do
+        gives 65 crontab -q -u "local:$PWD/locks" < <(printf '%s\n' "$variable" "@daily $first a" "@weekly $second b")
+        says 'shares the file of flock'
+        [ "$(grep -c -e '--on-lost stop ' <<<"$output")" = 2 ]
+    done <<'END'
+FLOCK=/usr/bin/flock|$FLOCK -n /tmp/l|$FLOCK -n /tmp/l
+LOCK = "flock -n /tmp/l"|$LOCK|${LOCK}
+L=/tmp/l|flock $L|flock /tmp/l
+LONGER=/tmp/m|flock $L|flock ${L}
+L=/tmp/l|flock /var/lock/l|flock /run/lock/l
+END
+}
+
+@test "lines share no flock file if a variable changes between them, or if the file is in the homes of two users" {
+    gives 0 crontab -q -u "local:$PWD/locks" < <(printf '%s\n' L=/tmp/a '@daily flock $L a' L=/tmp/b '@daily flock $L b')
+    gives 0 crontab -q -u "local:$PWD/locks" --system < <(printf '@daily %s flock ~/l job\n' ann bob)
+    gives 65 crontab -q -u "local:$PWD/locks" --system < <(printf '@daily %s\n' 'ann flock ~/l a' 'ann flock l b')
+    gives 65 crontab -q -u "local:$PWD/locks" --system < <(printf '@daily %s flock /tmp/l job\n' ann bob)
+}

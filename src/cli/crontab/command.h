@@ -27,8 +27,10 @@ bool crontab_find_per_host_maintenance(const char *command, char task[CRONTAB_TA
 /* Returns true if `command` seems to call flock(1) or a similar wrapper, for whichever file. */
 bool crontab_has_lock_wrapper(const char *command);
 
-/* Writes a hash for each file that `line` locks with flock(1) or a similar wrapper. */
-void crontab_find_lock_files(const char *line, uint64_t files[CRONTAB_LOCK_FILES_MAX]);
+/* Writes a hash for each file that `line` locks with flock(1) or a similar wrapper. `home` stands
+ * for the home directory of the line's user. */
+void crontab_find_lock_files(const char *line, uint64_t home,
+                             uint64_t files[CRONTAB_LOCK_FILES_MAX]);
 
 /* Writes a summary of `command` that is enough to recognise it: programs, scripts, paths and plain
  * words. Reports end up in logs, so "..." replaces the parts that often hold a password: options

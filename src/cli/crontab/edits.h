@@ -32,7 +32,7 @@ struct crontab_edits {
  * `system`, the line has a USER field. */
 bool crontab_edits_read(const char *raw_line, bool system, struct crontab_edits *edits);
 
-/* Fills in `lock_files`, `name` and `further_locks` from the line of any job. */
+/* Fills in `name` and `further_locks` from the line of any job. */
 void crontab_edits_find_locks(const char *line, struct crontab_edits *edits);
 
 /* Returns true if only a lock file keeps two jobs apart, and one of them may run on any host. */

@@ -120,7 +120,7 @@ static enum outcome find_store(struct crontab_setup *setup, const struct job_set
 
     if (!url.value)
         return error_set(why, FAILED, EXIT_CONFIG,
-                         "the jobs would find no store, so each host would run them: add -u URL, "
+                         "the jobs would find no store: add -u URL, "
                          "or write 'url = URL' into " CONFIG_OF_SYSTEM " on each host; VLOCK_URL "
                          "is not enough, because BusyBox's cron does not pass it on");
     if (settings_validate_value(OPT_URL, &url, why) != DONE ||
