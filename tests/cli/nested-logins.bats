@@ -57,6 +57,11 @@ other_server_saw_no_login() { [ -z "$("$SERVER_KIND-cli" -s "$OTHER_SOCK" acl lo
     for_each_form check
 }
 
+@test "a nested vlock also finds the login if the job passes VLOCK_URL on with -u" {
+    check() { gives 0 run "$K" -c '"$VLOCK_BIN" -u "$VLOCK_URL" locked "$K"'; }
+    for_each_form check
+}
+
 @test "a script that locks itself, its keeper and a step with a token file use the login without inheriting it" {
     write script 'eval "$("$VLOCK_BIN" script "$K") exit 1"' 'export HOME=/nonexistent' \
         '"$VLOCK_BIN" acquire --keep-alive=$$ --token-file f "$K-2"' \
