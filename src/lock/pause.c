@@ -2,6 +2,7 @@
 #include "lock/pause.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -12,13 +13,40 @@
 #define PAUSED_BY  "paused by "
 #define UNFINISHED "no success reported"
 
+/* Behind sudo, all colleagues are the same user. So the token's random part then begins with a hash
+ * of SUDO_USER. */
+enum { SUDO_AT = sizeof "vl1", SUDO_DIGITS = 4 };
+
+/* Returns false without SUDO_USER. */
+static bool hash_sudo_user(char digits[SUDO_DIGITS + 1]) {
+    const char *name = getenv("SUDO_USER");
+
+    return name && *name &&
+           snprintf(digits, SUDO_DIGITS + 1, "%04x",
+                    (unsigned)(uint16_t)(text_hash(name, strlen(name)) >> 32)) > 0;
+}
+
+bool pause_is_own(const char *token) {
+    char user[USERNAME_BYTES], digits[SUDO_DIGITS + 1];
+    struct pause pause;
+
+    user_name(user, sizeof user);
+    return pause_read(token, &pause) == PAUSE_CHOSEN && strcmp(pause.user, user) == 0 &&
+           (!hash_sudo_user(digits) || text_begins(token + SUDO_AT, digits));
+}
+
 enum outcome pause_make_token(char token[TOKEN_MAX_BYTES + 1], enum pause_cause cause,
                               const char *reason, struct error *why) {
     char user[USERNAME_BYTES], text[USERNAME_BYTES + 2 * NOTE_MAX_BYTES], note[NOTE_MAX_BYTES + 1];
+    char digits[SUDO_DIGITS + 1];
 
     user_name(user, sizeof user);
     snprintf(text, sizeof text, PAUSED_BY "%s%s%s", user, *reason ? ": " : "", reason);
-    return token_make(token, cause, note_sanitize(note, text), why);
+    if (token_make(token, cause, note_sanitize(note, text), why) != DONE)
+        return FAILED;
+    if (hash_sudo_user(digits))
+        memcpy(token + SUDO_AT, digits, SUDO_DIGITS);
+    return DONE;
 }
 
 size_t pause_max_reason_bytes(void) {

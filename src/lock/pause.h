@@ -66,4 +66,7 @@ enum outcome pause_make_token_after_resume(char token[TOKEN_MAX_BYTES + 1], int6
 /* Returns the word for JSON and metrics. */
 const char *pause_cause_name(enum pause_cause cause);
 
+/* Returns true if this user has chosen the pause. Behind sudo, SUDO_USER must be the same, too. */
+bool pause_is_own(const char *token);
+
 #endif

@@ -266,6 +266,38 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     is_so "$K" '.ttl_ms <= 600000'
 }
 
+@test "behind sudo, a colleague cannot shorten a pause, but its author and the account itself can" {
+    gives 0 run "$K" -- true
+    SUDO_USER=alice gives 0 pause --for 8h "$K"
+    SUDO_USER=bob gives 0 pause --for 1s "$K"
+    says 'which ends later'
+    is_so "$K" '.ttl_ms > 25200000'
+    SUDO_USER=alice gives 0 pause --for 2h "$K"
+    is_so "$K" '.ttl_ms <= 7200000'
+    unset SUDO_USER
+    gives 0 pause --for 1h "$K"
+    is_so "$K" '.ttl_ms <= 3600000'
+}
+
+@test "--no-replace advises resume for a pause that one cannot shorten" {
+    fail_job
+    gives 75 pause --no-replace --for 1h "$K"
+    says "vlock resume"
+    gives 75 pause --no-replace --for 2d "$K"
+    says 'leave out --no-replace'
+}
+
+@test "a pattern as NAME gets a warning if only a pause has used that name" {
+    gives 0 acquire -t 1h --token-file token "$K-*"
+    gives 0 release --pause 1h --token-file token "$K-*"
+    gives 0 pause -q --for 2h "$K-*"
+    says 'no job has run' --match
+    gives 0 resume "$K-*"
+    gives 0 run "$K-*" -- true
+    gives 0 pause -q --for 2h "$K-*"
+    [ -z "$stderr" ]
+}
+
 @test "--match exits with 75 if a pause that it keeps ends too soon, and still pauses the other locks" {
     gives 0 run "$K-other" -- true
     gives 0 pause --for 1h "$K-short"
