@@ -132,6 +132,24 @@ has_stalled() { (($(grep -c '< WAIT: 1' "err.$1") >= 2)); }
     hides 'WAIT 2 '
 }
 
+@test "a pause that has waited for the replicas is reported as a pause, and is renewed while another lock is busy" {
+    use_topology
+    gives 1 run -w 10m --pause-on-failure 1h "{$K}-failed" -- false
+    says 'paused by'
+    hides 'not paused'
+    gives 0 run "{$K}-free" -- true
+    start_holder -w 10m
+    background "$VLOCK_BIN" pause -q --for 6s "{$K}-free" "$K"
+    pausing=$!
+    until_true 30 is_so "{$K}-free" .paused
+    first_end=$((SECONDS + 7))
+    until_true 30 eval "((SECONDS > $first_end))"
+    finish_holder
+    ends 0 "$pausing"
+    is_so "{$K}-free" .paused
+    ends 0 "${WAITER[H]}"
+}
+
 @test "a replica that is down or in a full sync is not waited for" {
     use_topology
     rig kill "${REPLICAS[0]}"
