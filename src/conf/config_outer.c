@@ -54,7 +54,6 @@ static bool read_files(struct config *outer, const char *const fields[FIELDS]) {
     const char *paths[CONFIG_FILES] = {[CONFIG_SYSTEM] = CONFIG_OF_SYSTEM,
                                        [CONFIG_USER] = fields[USER_FILE],
                                        [CONFIG_OPTION] = fields[EXPLICIT_FILE]};
-    const char *url = getenv(option_rows[OPT_URL].variable);
     unsigned long long uid;
 
     if (!fields[UID] || !text_parse_number(fields[UID], UINT_MAX, &uid))
@@ -64,7 +63,6 @@ static bool read_files(struct config *outer, const char *const fields[FIELDS]) {
     outer->home =
         fields[HOME] && eaccess(fields[HOME], X_OK) == 0 ? fields[HOME] : secure_getenv("HOME");
     outer->profile.value = fields[PROFILE];
-    outer->has_exported_url = url && fields[EXPORTED_URL] && strcmp(url, fields[EXPORTED_URL]) == 0;
     for (unsigned i = 0; i < CONFIG_FILES; i++)
         if (paths[i] &&
             (*paths[i] != '/' || config_read(outer, i, paths[i], i != CONFIG_SYSTEM, NULL) != DONE))
@@ -76,10 +74,16 @@ static bool read_files(struct config *outer, const char *const fields[FIELDS]) {
 struct config *config_load_outer(void) {
     const char *text = secure_getenv(CONFIG_OUTER_VARIABLE), *fields[FIELDS];
     struct config *outer = text ? calloc(1, sizeof *outer + strlen(text) + 1) : NULL;
+    const char *url = getenv(option_rows[OPT_URL].variable);
 
-    if (!outer || (split_fields(text, (char *)(outer + 1), fields) && read_files(outer, fields)))
-        return outer;
-    config_free(outer);
-    free(outer);
-    return NULL;
+    if (!outer || !split_fields(text, (char *)(outer + 1), fields)) {
+        free(outer);
+        return NULL;
+    }
+    if (!read_files(outer, fields)) { /* as under another user, whose own files then count */
+        config_free(outer);
+        *outer = (struct config){.entries = NULL};
+    }
+    outer->has_exported_url = url && fields[EXPORTED_URL] && strcmp(url, fields[EXPORTED_URL]) == 0;
+    return outer;
 }

@@ -62,6 +62,22 @@ other_server_saw_no_login() { [ -z "$("$SERVER_KIND-cli" -s "$OTHER_SOCK" acl lo
     for_each_form check
 }
 
+@test "a nested vlock prefers a login of its own for the same server" {
+    write "$MINE" "url = ${OURS/:\/\//://app:hunter2@}" "cacert = $CERTS/ca.crt"
+    write keys.conf "url = $OURS" 'user = admin' 'password = admin2'
+    write url.conf "url = ${OURS/:\/\//://admin:admin2@}"
+    for file in keys.conf url.conf; do
+        gives 0 run "$K" -- "$VLOCK_BIN" --config "$file" run "$K-2" -- \
+            "$SERVER_KIND-cli" -s "$SOCK" --user app --pass hunter2 --no-auth-warning client list
+        grep user=admin <<<"$output"
+    done
+}
+
+@test "a nested vlock that cannot read the outer run's file takes the password from its own url" {
+    write "$MINE" "url = ${OURS/:\/\//://app:hunter2@}" "cacert = $CERTS/ca.crt"
+    gives 0 run "$K" -c 'mkdir other && mv .config other && HOME=$PWD/other "$VLOCK_BIN" locked "$K"'
+}
+
 @test "a script that locks itself, its keeper and a step with a token file use the login without inheriting it" {
     write script 'eval "$("$VLOCK_BIN" script "$K") exit 1"' 'export HOME=/nonexistent' \
         '"$VLOCK_BIN" acquire --keep-alive=$$ --token-file f "$K-2"' \
