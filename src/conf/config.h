@@ -89,8 +89,8 @@ bool config_entry_in_profile(const struct config_entry *entry, const char *profi
 bool config_merge_section(struct config *config, const char *profile, unsigned level);
 
 /* Returns the merged files of VLOCK_OUTER_CONFIG, which the caller frees. Returns NULL if there are
- * none, or if this process cannot use them, as after su. VLOCK_URL still names the run's store
- * then, so the server refuses the command unless its own files have a login. */
+ * none. They have no values if this process cannot use them, as after su. VLOCK_URL still names the
+ * run's store then, so the server refuses the command unless its own files have a login. */
 struct config *config_load_outer(void);
 
 /* Reads the file at `path` as files[file_index]. If the file does not exist, returns FAILED with

@@ -8,6 +8,7 @@
 load ../lib/helpers
 load ../lib/queues
 load ../lib/crowds
+load ../lib/holders
 load ../lib/session
 load ../lib/terminal
 

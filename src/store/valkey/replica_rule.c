@@ -26,13 +26,16 @@ unsigned replica_count_needed(const struct replica_write *write, const struct re
 
 int64_t replica_patience_ends_ms(const struct replica_write *write) {
     int64_t since_ms = write->first_ms ? write->first_ms : write->written_ms;
-    int64_t span_ms = REPLICA_STALL_MS;
+    int64_t span_ms = REPLICA_STALL_MS, kept_ms = (write->deadline_ms - since_ms) / 3;
 
     if (write->is_grant) /* no work depends on it yet */
         return since_ms + span_ms;
     if (write->is_ending)
         return since_ms;
-    span_ms = clock_earlier(span_ms, (write->deadline_ms - since_ms) / 3 * 2);
+    if (write->is_result && kept_ms > REPLICA_LAST_ATTEMPT_MS)
+        span_ms = clock_earlier(span_ms, write->deadline_ms - since_ms - REPLICA_LAST_ATTEMPT_MS);
+    else
+        span_ms = clock_earlier(span_ms, 2 * kept_ms);
     return since_ms + clock_earlier(span_ms, (write->expires_ms - since_ms) / 3);
 }
 
@@ -70,7 +73,8 @@ enum replica_step replica_next_step(const struct replica_write *write,
         return REPLICA_WAIT;
     if (is_stalled && is_patient)
         return again;
-    if (!view->has_sentinels || (!is_stalled && write->acknowledged >= view->known))
+    if (!view->has_sentinels ||
+        (!is_stalled && write->acknowledged >= view->known && !view->is_failing_over))
         return REPLICA_ACCEPT;
     if (view->check.asked_ms < earliest_check_ms(write, view, is_stalled))
         return REPLICA_CONFIRM;

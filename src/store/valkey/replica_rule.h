@@ -15,7 +15,8 @@
  * A primary behind Sentinels never stops serving. So a write that lacks a replica which the
  * Sentinels know counts only if a majority of them still names this primary, and none is failing
  * over. They must have been asked after the replica was missed: SENTINEL FAILOVER takes a replica
- * from a healthy primary, and for seconds only one Sentinel knows that.
+ * from a healthy primary, and for seconds only one Sentinel knows that. They are also asked if one
+ * has reported a failover, because a replica that they do not know yet may hide the missing one.
  */
 #ifndef VLOCK_STORE_VALKEY_REPLICA_RULE_H
 #define VLOCK_STORE_VALKEY_REPLICA_RULE_H
@@ -28,7 +29,8 @@ enum {
      * 22.5 s. */
     REPLICA_STALL_MS = 35000,
     /* for how long the number of replicas, and the Sentinels' answer, serve further requests */
-    REPLICA_FRESH_MS = 1000
+    REPLICA_FRESH_MS = 1000,
+    REPLICA_LAST_ATTEMPT_MS = 4000
 };
 
 /* What the Sentinels have answered to one query. */
@@ -48,7 +50,8 @@ struct replica_view {
     int64_t missed_ms; /* when `in_sync` was first learnt, or last fell */
     bool refuses_wait;
     bool has_sentinels;
-    unsigned known; /* how many replicas the Sentinels may choose from */
+    bool is_failing_over; /* according to the last answer of any Sentinel */
+    unsigned known;       /* how many replicas the Sentinels may choose from */
     struct sentinel_check check;
 };
 
@@ -56,6 +59,7 @@ struct replica_view {
 struct replica_write {
     unsigned min_replicas; /* 0: the setting is not set */
     bool is_grant;
+    bool is_result; /* it records how a job has ended, so no work depends on the lease */
     bool is_ending; /* the process is about to exit, and waits for no stalled replica */
     /* when the request must be over; CLOCK_NEVER: its deadline may be postponed */
     int64_t deadline_ms;
@@ -84,7 +88,8 @@ unsigned replica_count_in_sync(const char *info);
 unsigned replica_count_needed(const struct replica_write *write, const struct replica_view *view);
 
 /* Returns from when the write may count without a stalled replica. A request with a fixed deadline,
- * such as a renewal, keeps a third of its time for that last attempt. One that does not renew what
+ * such as a renewal, keeps a third of its time for that last attempt, and a result at most
+ * REPLICA_LAST_ATTEMPT_MS. One that does not renew what
  * it has written, such as an extend, leaves two thirds of that time to its caller. */
 int64_t replica_patience_ends_ms(const struct replica_write *write);
 

@@ -90,6 +90,7 @@ struct replica_view valkey_replica_view(const struct node *node) {
     struct replica_view view = node->on.replicas.view;
 
     view.has_sentinels = sentinel != NULL;
+    view.is_failing_over = sentinel && sentinel_is_failing_over(sentinel);
     if (sentinel && sentinel_known_replicas(sentinel) > view.known)
         view.known = sentinel_known_replicas(sentinel);
     return view;

@@ -234,11 +234,40 @@ static void test_refused_wait(void) {
           "if WAIT is refused, a write counts at once");
 }
 
+static void test_result_outlasts_a_failover(void) {
+    struct replica_write write = {.is_result = true,
+                                  .deadline_ms = START_MS + 40000,
+                                  .expires_ms = CLOCK_NEVER,
+                                  .written_ms = START_MS};
+
+    check(replica_patience_ends_ms(&write) == START_MS + REPLICA_STALL_MS,
+          "with the default TTL, a result waits as long as a grant");
+    write.deadline_ms = START_MS + 6000;
+    check(replica_patience_ends_ms(&write) == START_MS + 4000, "and never less than a renewal");
+}
+
+static void test_new_replica_hides_no_failover(void) {
+    const struct replica_view view = {.counted_ms = START_MS,
+                                      .in_sync = 2,
+                                      .has_sentinels = true,
+                                      .is_failing_over = true,
+                                      .known = 2};
+    const struct replica_write write = {.is_grant = true,
+                                        .written_ms = START_MS,
+                                        .waited_ms = START_MS,
+                                        .acknowledged = 2};
+
+    check(replica_next_step(&write, &view, START_MS) == REPLICA_CONFIRM,
+          "the Sentinels are asked during a failover, even if enough replicas have the write");
+}
+
 int main(void) {
     test_replicas_in_sync_are_counted();
     test_patience();
     test_every_order();
     test_slow_attempt_is_not_repeated();
     test_refused_wait();
+    test_result_outlasts_a_failover();
+    test_new_replica_hides_no_failover();
     return check_done();
 }
