@@ -495,3 +495,10 @@ END
     gives 65 crontab -q -u "local:$PWD/locks" --system < <(printf '@daily %s\n' 'ann flock ~/l a' 'ann flock l b')
     gives 65 crontab -q -u "local:$PWD/locks" --system < <(printf '@daily %s flock /tmp/l job\n' ann bob)
 }
+
+@test "a converted flock line that ends in a redirection and tolerates a lost lock is an error" {
+    line="$(<"$TESTS/lock/samples/033f939/crontab/flock.out") >>log 2>&1"
+    gives 65 crontab -q -u local:/tmp/locks <<<"$line"
+    says 'write --on-lost stop'
+    gives 0 crontab -q -u local:/tmp/locks <<<"${line/stop-if-taken/stop}"
+}
