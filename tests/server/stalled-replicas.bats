@@ -8,7 +8,6 @@
 load ../lib/helpers
 load ../lib/queues
 load ../lib/crowds
-load ../lib/holders
 load ../lib/session
 load ../lib/terminal
 
@@ -133,6 +132,8 @@ has_stalled() { (($(grep -c '< WAIT: 1' "err.$1") >= 2)); }
     hides 'WAIT 2 '
 }
 
+is_paused() { "$VLOCK_BIN" status --json "$1" | jq -e .paused >/dev/null; }
+
 @test "a pause that has waited for the replicas is reported as a pause, and is renewed while another lock is busy" {
     use_topology
     gives 1 run -w 10m --pause-on-failure 1h "{$K}-failed" -- false
@@ -142,13 +143,13 @@ has_stalled() { (($(grep -c '< WAIT: 1' "err.$1") >= 2)); }
     start_holder -w 10m
     background "$VLOCK_BIN" pause -q --for 6s "{$K}-free" "$K"
     pausing=$!
-    until_true 30 is_so "{$K}-free" .paused
+    until_true 30 is_paused "{$K}-free"
     first_end=$((SECONDS + 7))
     until_true 30 eval "((SECONDS > $first_end))"
     finish_holder
     ends 0 "$pausing"
-    is_so "{$K}-free" .paused
-    ends 0 "${WAITER[H]}"
+    is_paused "{$K}-free"
+    all_served H
 }
 
 @test "a replica that is down or in a full sync is not waited for" {
