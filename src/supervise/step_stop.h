@@ -11,6 +11,10 @@
  *       the --signal on its line        of --kill-after
  *     has had any other               never                 never
  *
+ * A step inside another run waits a moment longer for each run around it. If a script with two
+ * keepers ends, both of its nested steps are asked to stop, and the outer one signals every process
+ * below it. The inner one has then had its signal, and sends no second one.
+ *
  * A service manager usually kills the script 10 s after its cancel. With half of the time,
  * `--kill-after 5s` lets the script's trap release the lock before that. `--signal KILL` is never
  * delayed. The function makes no system call. */
@@ -31,6 +35,8 @@ struct step_stop {
     int64_t kill_after_ms;   /* from --signal to SIGKILL */
 };
 
-struct step_stop step_stop_decide(const struct run_options *options, enum prior_signal prior);
+/* `depth` is the number of runs around the step. */
+struct step_stop step_stop_decide(const struct run_options *options, enum prior_signal prior,
+                                  unsigned depth);
 
 #endif

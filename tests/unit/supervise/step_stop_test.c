@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "check.h"
+#include "inherit/steps.h"
 
 enum { SPAN_MS = 5000 };
 
@@ -14,7 +15,7 @@ static bool decides(struct run_options options, enum prior_signal prior, int64_t
     struct step_stop stop;
 
     options.kill_after_ms = SPAN_MS;
-    stop = step_stop_decide(&options, prior);
+    stop = step_stop_decide(&options, prior, 0);
     return stop.signal_after_ms == signal_after_ms && stop.kill_after_ms == kill_after_ms;
 }
 
@@ -43,5 +44,9 @@ int main(void) {
     }
     check(decides(kills, PRIOR_NONE, 0, 0) && decides(kills, PRIOR_OTHER, 0, 0),
           "--signal KILL is never delayed");
+    for (unsigned depth = 1; depth < 4; depth++)
+        check(step_stop_decide(&plain, PRIOR_NONE, depth).signal_after_ms >
+                  step_stop_decide(&plain, PRIOR_NONE, depth - 1).signal_after_ms + STEP_POLL_MS,
+              "a nested step signals after the step around it has polled");
     return check_done();
 }
