@@ -263,6 +263,23 @@ STAYS_PRIMARY=(--rename-command slaveof held-slaveof --rename-command replicaof 
     jq -e '.unchecked_checks | index("lock")' <<<"$output"
 }
 
+@test "sentinel: a test lock that is late during a failover gets a warning, and the network is not blamed" {
+    fit sentinel
+    rig patience 3600000
+    first=$(rig sentinels | head -n 1)
+    rig on "$first" sentinel set "$SERVICE" failover-timeout 3600000
+    for port in $(rig replicas); do rig on "$port" acl setuser rig -slaveof -replicaof; done # so it never ends
+    until_true 60 eval '[ "$(rig on "$first" sentinel failover "$SERVICE")" = OK ]'
+    until_true 60 eval 'examine && found lock ok acquired'
+    rig on "$PORT" client pause 3600000 write # the switch itself cannot be timed
+    examine_for sentinel
+    [ "$status" -eq 1 ]
+    found sentinel warn "is replacing 127.0.0.1:$PORT"
+    [[ $output == *'not checked: the Sentinels are replacing the primary'* ]]
+    hides 'in time' 'the network'
+    jq -e '.unchecked_checks | index("lock")' <<<"$output"
+}
+
 # examine_after_start PORT: restarts that server and runs doctor. Fails if the server no longer counts as just started.
 examine_after_start() {
     [ -z "${LAUNCHED-}" ] || { kill -KILL "$LAUNCHED" && wait "$LAUNCHED"; } || :

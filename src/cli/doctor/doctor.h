@@ -151,6 +151,7 @@ struct doctor {
     struct checked_server *server;
     const char *subject;              /* the server that new findings name, or NULL */
     bool is_cluster;                  /* the URL or the server's HELLO reply says it is a cluster */
+    bool is_failing_over;             /* a Sentinel was replacing `lock_server` when it was asked */
     bool missed_server;               /* a primary or a quorum member was not examined */
     struct endpoint *other_primaries; /* a cluster's primaries, except `lock_server` */
     unsigned other_count;

@@ -120,6 +120,14 @@ void doctor_report_error(struct doctor *d, enum check check, const struct error 
                    (why->cause == CAUSE_LOGIN && why->detail != DETAIL_URL_USER_ALONE &&
                     !login_reload_error(d->connect));
 
+    /* The switch closes connections and delays requests, although the server has answered. */
+    if (d->is_failing_over && why->status == EXIT_UNREACHABLE && check != CHECK_REACH) {
+        doctor_add_finding(d, check, RESULT_WARN,
+                           "not checked: the Sentinels are replacing the primary");
+        d->last->out_of_time = true;
+        doctor_advise(d, NULL, "run vlock doctor again");
+        return;
+    }
     doctor_add_finding(d, check, RESULT_FAIL, "%.*s",
                        repeats ? length_without_advice(why) : (int)strlen(why->text), why->text);
     d->last->status = why->status;
