@@ -195,6 +195,20 @@ is_paused() { "$VLOCK_BIN" status --json "$1" | jq -e .paused >/dev/null; }
     hides 'waiting up to'
 }
 
+@test "a primary that was replaced while it was frozen grants no held lock to a client that has waited for it" {
+    [ "$TOPOLOGY" = cluster ] || skip 'the Sentinels are asked'
+    use_topology --shards 3
+    gives 0 run -w 10m "$K" -- true # loads the scripts, so that one request is enough
+    rig freeze "$PRIMARY"
+    stalls late -u "$(rig cluster-url "$PRIMARY")" --connect-timeout 10m --reply-timeout 10m run -n "$K" -- touch ran
+    until_true 30 has err.late '> EVAL'
+    new=$(rig replace "$PRIMARY")
+    gives 0 -u "$(rig cluster-url "$new")" acquire -w 10m -t 1h --token-file token "$K"
+    rig revive "$PRIMARY"
+    ends 75 "${STALLED[late]}"
+    [ ! -e ran ]
+}
+
 @test "the plain URL of a node waits for its replicas if it leads to a cluster, and only then" {
     use_topology
     gives 0 -vv -u "$(rig plain-url "$PRIMARY")" run -w 10m "$K" -- true

@@ -56,6 +56,12 @@ static int64_t earliest_check_ms(const struct replica_write *write, const struct
     return view->missed_ms > fresh_ms ? view->missed_ms : fresh_ms;
 }
 
+static bool may_be_from_replaced_primary(const struct replica_write *write,
+                                         const struct replica_view *view, int64_t now_ms) {
+    return !view->has_sentinels && !write->acknowledged && !write->first_ms &&
+           now_ms - write->written_ms >= REPLICA_LATE_MS;
+}
+
 enum replica_step replica_next_step(const struct replica_write *write,
                                     const struct replica_view *view, int64_t now_ms) {
     unsigned needed = replica_count_needed(write, view);
@@ -72,6 +78,8 @@ enum replica_step replica_next_step(const struct replica_write *write,
     if (needed && !write->waited_ms)
         return REPLICA_WAIT;
     if (is_stalled && is_patient)
+        return again;
+    if (may_be_from_replaced_primary(write, view, now_ms) && is_patient)
         return again;
     if (!view->has_sentinels ||
         (!is_stalled && write->acknowledged >= view->known && !view->is_failing_over))

@@ -12,6 +12,10 @@
  * then does without that replica. By then, a cluster's primary that is cut off has stopped serving.
  * A request on which a running job depends waits less: see replica_patience_ends_ms().
  *
+ * A cluster's primary that was frozen and replaced has no replicas when it wakes, and serves the
+ * requests that have waited for it before it learns of its successor. So a late answer that no
+ * replica has acknowledged is asked for once more.
+ *
  * A primary behind Sentinels never stops serving. So a write that lacks a replica which the
  * Sentinels know counts only if a majority of them still names this primary, and none is failing
  * over. They must have been asked after the replica was missed: SENTINEL FAILOVER takes a replica
@@ -30,6 +34,7 @@ enum {
     REPLICA_STALL_MS = 35000,
     /* for how long the number of replicas, and the Sentinels' answer, serve further requests */
     REPLICA_FRESH_MS = 1000,
+    REPLICA_LATE_MS = 500, /* less than any failover takes */
     REPLICA_LAST_ATTEMPT_MS = 4000
 };
 

@@ -261,6 +261,21 @@ static void test_new_replica_hides_no_failover(void) {
           "the Sentinels are asked during a failover, even if enough replicas have the write");
 }
 
+static void test_late_answer_without_replicas(void) {
+    const struct replica_view view = {.counted_ms = START_MS};
+    struct replica_write write = {.is_grant = true,
+                                  .deadline_ms = CLOCK_NEVER,
+                                  .written_ms = START_MS};
+
+    check(replica_next_step(&write, &view, START_MS + 100) == REPLICA_ACCEPT,
+          "a prompt answer of a cluster's primary without replicas counts");
+    check(replica_next_step(&write, &view, START_MS + 1000) == REPLICA_REPEAT,
+          "a late one does not, because the primary may have been replaced meanwhile");
+    write.first_ms = START_MS - 1000;
+    check(replica_next_step(&write, &view, START_MS + 1000) == REPLICA_ACCEPT,
+          "but a slow server is asked only once more");
+}
+
 int main(void) {
     test_replicas_in_sync_are_counted();
     test_patience();
@@ -269,5 +284,6 @@ int main(void) {
     test_refused_wait();
     test_result_outlasts_a_failover();
     test_new_replica_hides_no_failover();
+    test_late_answer_without_replicas();
     return check_done();
 }
