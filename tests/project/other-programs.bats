@@ -161,8 +161,11 @@ start_postgres() {
     wrapped=("${wrapper[@]}" "$VLOCK_BIN" "${nightly[@]}")
     observe "${wrapped[@]}" "$K" -- sh -c 'echo failed; exit 3'
     [ "$status/$output" = 3/failed ]
+    observe "${wrapper[@]}" sh -c 'kill -KILL $$'
+    bare=$status
+    [ "$bare" -ne 0 ]
     observe "${wrapped[@]}" "$K" -- sh -c 'kill -KILL $$'
-    [ "$status" -eq 137 ]
+    [ "$status" -eq "$bare" ]
     says 'killed by signal 9'
     for _ in success skip; do
         observe "${wrapped[@]}" "$K" -- sh -c 'echo ran | tee -a log'
