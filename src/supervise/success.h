@@ -29,6 +29,11 @@ int64_t success_deadline_ms(int64_t ends_ms);
 void success_release_and_record(struct lock_set *locks, struct loop *loop, struct guard *guard,
                                 const struct messages *messages, int64_t leave_ms, int64_t ends_ms);
 
+/* An ordinary release. It too ends within two seconds after TERM or INT, so that a service manager
+ * need not kill vlock. */
+void success_release_without_retry(struct lock_set *locks, struct loop *loop, struct guard *guard,
+                                   int64_t deadline_ms);
+
 /* --overlap: releases the lock and records a success (in *result) before the command has run.
  * Returns DONE if the command should run. That includes, with a warning, a release that the store
  * has not confirmed: the other hosts have found the lock busy, and skip this period. */
