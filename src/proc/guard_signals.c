@@ -10,6 +10,9 @@
  *   only the signal listener got one     it went to the group
  *   neither got one                      it went to the main process alone
  *
+ * In the command's first moments there is no signal listener. A signal from the command itself then
+ * counts as one to the group if the command exits at once, as after `trap 'kill 0' EXIT`.
+ *
  * A signal that went to the group is not sent if the command is in that group. If the command has a
  * group of its own (timeout, setsid, a shell), that whole group gets it: system(3) ignores Ctrl-C,
  * and leaves it to its child. Every other signal is sent to the command.
@@ -24,6 +27,7 @@
  * signal to the group. A copy older than one second does not count, as another process may have got
  * the sender's pid. */
 #include <poll.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -197,6 +201,17 @@ static enum signal_scope ask_listener_whether_sent_to_group(struct guard *guard,
     return idle ? SCOPE_PIDS : SCOPE_MAYBE_GROUP;
 }
 
+/* Waits a moment for the command to exit, and returns true if it has. Does not reap it. */
+static bool exits_at_once(struct guard *guard) {
+    siginfo_t info = {.si_pid = 0};
+
+    while (waitid(P_PID, (id_t)guard->command, &info, WEXITED | WNOHANG | WNOWAIT) == 0 &&
+           !info.si_pid)
+        if (!sleep_1ms_unless_waited_too_long(guard))
+            return false;
+    return true;
+}
+
 /* Finds out whether the signal was sent to single pids or to the whole process group. The rules are
  * in the table at the head of this file. */
 static enum signal_scope detect_if_sent_to_group_or_pids(struct guard *guard,
@@ -206,6 +221,8 @@ static enum signal_scope detect_if_sent_to_group_or_pids(struct guard *guard,
             discard_duplicate_signal_at_listener(guard, record);
         return SCOPE_GROUP;
     }
+    if (record->is_early && record->sender == guard->command && exits_at_once(guard))
+        return SCOPE_GROUP;
     if (decrement_sender_count(&guard->evidence->guard_signals[record->signo], record->sender)) {
         discard_duplicate_signal_at_listener(guard, record);
         return SCOPE_PIDS;
@@ -244,6 +261,14 @@ void guard_record_signal(struct guard *guard, const struct signalfd_siginfo *inf
                                           clock_now_ms());
 }
 
+void guard_await_signals(struct guard *guard) {
+    const struct signal_queue *queue = &guard->shared->main_signals;
+
+    while (queue->put == queue->taken && sleep_1ms_unless_waited_too_long(guard))
+        continue;
+    guard->handle_up_to = queue->put;
+}
+
 int guard_next_signal(struct guard *guard, pid_t command, enum guard_destination *destination) {
     struct signal_queue *main_signals = &guard->shared->main_signals;
     struct signal_record record;
@@ -255,6 +280,9 @@ int guard_next_signal(struct guard *guard, pid_t command, enum guard_destination
 
         if (scope != SCOPE_PIDS || record.hang_up)
             guard->for_group |= (uint64_t)1 << record.signo;
+        if (guard_is_termination_signal(record.signo) &&
+            (scope == SCOPE_PIDS || record.sender != guard->command))
+            guard->has_foreign_signal = true;
         if (scope != SCOPE_PIDS && command && !is_same_process_group(guard->main_pid, command)) {
             *destination = GUARD_TO_ITS_GROUP;
         } else if (scope == SCOPE_GROUP) {

@@ -43,3 +43,67 @@ SH
     kill -KILL "${HOSTS[@]}"
     wait "${HOSTS[@]}" || :
 }
+
+@test "under cron, a backup under su and timeout overlaps no other, and a site is up after each end of its deploy" {
+    needs_cron
+    find_python
+    start_server_for_hosts
+    cat >./jobs <<'TAB'
+SHELL=/bin/bash
+PATH=/run:/run/home:/usr/bin:/bin
+VLOCK_URL=unix:///run/store/sock
+@ vlock run -q backup -- timeout 2 su worker -c '/run/home/dump | cat >/dev/null' 2>/dev/null; echo $? >>backups
+@ vlock run -q backup -- timeout 2 su worker -c '/run/home/dump | cat >/dev/null' 2>/dev/null; echo $? >>backups
+@ vlock run success -- deploy success; echo $? >success.status
+@ vlock run failure -- deploy failure 2>/dev/null; echo $? >failure.status
+@ setsid vlock run cancel -- deploy cancel 2>/dev/null & until [ -e began ]; do sleep 0.1; done; kill -- -$!; wait $!; echo $? >cancel.status
+TAB
+    install -dm 777 debian-sites
+    install /dev/stdin debian-sites/dump <<'SH'
+#!/bin/sh
+mkdir /run/home/dumping || : >/run/home/overlap
+sleep 8
+rmdir /run/home/dumping
+SH
+    install /dev/stdin debian-sites/deploy <<SH
+#!/bin/bash
+serve() {
+    nohup $PYTHON -u -m http.server -b 127.0.0.1 0 >"\$1.log" 2>&1 &
+    until grep -q port "\$1.log"; do sleep 0.1; done
+}
+trap 'sleep 0.5; serve \$1; exit 1' ERR TERM
+case \$1 in
+success) serve success ;;
+failure) false ;;
+cancel) sleep 0.5; : >began; while :; do sleep 0.1 || :; done ;;
+esac
+SH
+    write_host_script <<'SH'
+mkdir /var/spool/cron/crontabs
+mount --bind pam /etc/pam.d/su
+busybox ip link set lo up
+sed 's/^@/@reboot/' jobs >/var/spool/cron/crontabs/root
+chmod 600 /var/spool/cron/crontabs/root
+env -i PATH=/usr/sbin:/usr/bin:/bin cron -f -L 0 &
+cd /run/home
+until [ -e ask ]; do sleep 0.1; done
+for end in success failure cancel; do
+    busybox wget -qO /dev/null "$(grep -om1 'http://[0-9.:]*' $end.log)" && echo $end || :
+done >answers.new
+mv answers.new answers
+wait
+SH
+    start_host debian sites "$VLOCK_BIN"
+    cd debian-sites
+    has_two_backups() { [ -e backups ] && [ "$(wc -l <backups)" = 2 ]; }
+    until_true 60 has_two_backups
+    until_true 60 test -s success.status -a -s failure.status -a -s cancel.status
+    touch ask
+    until_true 30 test -e answers
+    [ "$(xargs <answers)" = 'success failure cancel' ]
+    [ "$(cat backups success.status failure.status cancel.status | xargs)" = '124 124 0 1 1' ]
+    [ ! -e overlap ]
+    [ ! -s mail ]
+    kill -KILL "${HOSTS[@]}"
+    wait "${HOSTS[@]}" || :
+}

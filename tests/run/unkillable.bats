@@ -59,3 +59,18 @@ start_unkillable_command() {
     has err 'these processes could not be stopped'
     kill -KILL "$(<out)"
 }
+
+# bats test_tags=slow
+@test "after --max-runtime, a tool that vlock cannot kill keeps the lock until it has ended" {
+    install_setuid_program
+    # shellcheck disable=SC2016 # an inner shell expands the quoted code
+    background "${nobody[@]}" "$VLOCK_BIN" run -t 1h --max-runtime 3s --kill-after 1ms "$K" -- \
+        sh -c './rooted --reuid 0 sh -c "echo \$\$; exec sleep 600"; :'
+    main=$!
+    until_true 30 has err 'keeping the lock until it has ended'
+    not is_over "$main"
+    is_held "$K"
+    kill -KILL "$(<out)"
+    ends 124 "$main"
+    is_free "$K"
+}

@@ -7,7 +7,7 @@
 enum { HUP = 1 << SIGHUP, INT = 1 << SIGINT, TERM = 1 << SIGTERM, KEYS = INT | 1 << SIGQUIT };
 
 /* The fate of a script's child, long after `signo` went to the group. */
-static enum target_action action(int signo, int stop_signo, enum tree_input input,
+static enum target_action action(int signo, int stop_signo, enum process_input input,
                                  uint32_t ignored) {
     struct relay_termination termination = {.signo = signo,
                                             .stop_signo = stop_signo,
@@ -18,22 +18,22 @@ static enum target_action action(int signo, int stop_signo, enum tree_input inpu
 }
 
 int main(void) {
-    check(action(SIGHUP, SIGTERM, TREE_INPUT_OURS, HUP | TERM | KEYS) == TARGET_WAIT,
+    check(action(SIGHUP, SIGTERM, INPUT_OURS, HUP | TERM | KEYS) == TARGET_WAIT,
           "a step may ignore every signal while it cleans up");
-    check(action(SIGHUP, SIGTERM, TREE_INPUT_OTHER, HUP) == TARGET_WAIT, "a step may read a pipe");
-    check(action(SIGHUP, SIGTERM, TREE_INPUT_OTHER, KEYS) == TARGET_TERMINATE,
+    check(action(SIGHUP, SIGTERM, INPUT_OTHER, HUP) == TARGET_WAIT, "a step may read a pipe");
+    check(action(SIGHUP, SIGTERM, INPUT_OTHER, KEYS) == TARGET_TERMINATE,
           "a pipeline in the background is asked to end");
-    check(action(SIGHUP, SIGTERM, TREE_INPUT_NULL, 0) == TARGET_TERMINATE,
+    check(action(SIGHUP, SIGTERM, INPUT_NULL, 0) == TARGET_TERMINATE,
           "so is a server in the background that catches every signal");
-    check(action(SIGHUP, SIGUSR1, TREE_INPUT_NULL, 0) == TARGET_LEFTOVER,
+    check(action(SIGHUP, SIGUSR1, INPUT_NULL, 0) == TARGET_LEFTOVER,
           "SIGTERM does not replace --signal");
-    check(action(SIGHUP, SIGTERM, TREE_INPUT_NULL, HUP | KEYS) == TARGET_LEFTOVER,
+    check(action(SIGHUP, SIGTERM, INPUT_NULL, HUP | KEYS) == TARGET_LEFTOVER,
           "a helper under nohup is left behind");
-    check(action(SIGHUP, SIGTERM, TREE_INPUT_NULL, TERM | KEYS) == TARGET_LEFTOVER,
+    check(action(SIGHUP, SIGTERM, INPUT_NULL, TERM | KEYS) == TARGET_LEFTOVER,
           "so is a helper that SIGTERM would not end");
-    check(action(SIGINT, SIGTERM, TREE_INPUT_OURS, INT) == TARGET_LEFTOVER,
+    check(action(SIGINT, SIGTERM, INPUT_OURS, INT) == TARGET_LEFTOVER,
           "so is a worker that leaves Ctrl-C to its parent");
-    check(action(SIGTERM, SIGUSR1, TREE_INPUT_OURS, 0) == TARGET_WAIT,
+    check(action(SIGTERM, SIGUSR1, INPUT_OURS, 0) == TARGET_WAIT,
           "a step that handles SIGTERM gets no --signal");
     check(relay_target_action(&(struct relay_termination){.signo = SIGINT, .stop_signo = SIGTERM},
                               &(struct signal_target){.is_opaque = true}) == TARGET_LEFTOVER,

@@ -1,0 +1,99 @@
+/* internal.h - what the files that implement supervise.h share.
+ *
+ *   supervise.c      the loop, the command's end, and what it has left
+ *   loss.c           the lease: renewals, and what a lost lock means for the command
+ *   stop.c           the tree: --signal and SIGKILL, and the watchdog's deadline for them
+ *   step_request.c   the stop of a step whose script gives up the lock */
+#ifndef VLOCK_SUPERVISE_INTERNAL_H
+#define VLOCK_SUPERVISE_INTERNAL_H
+
+#include "base/clock.h"
+#include "supervise/supervise.h"
+
+/* Returns the lease that ends first, which determines all deadlines. */
+static inline const struct lease *earliest_lease(const struct supervised *s) {
+    return &set_first_lock_to_expire(s->locks)->fsm.lease;
+}
+
+static inline bool is_renewing_lease(const struct supervised *s) {
+    return s->lease == LEASE_KEPT;
+}
+
+static inline bool is_responsible_for_lease(const struct supervised *s) {
+    return s->lease == LEASE_KEPT || s->lease == LEASE_LOST;
+}
+
+/* Returns true if --on-lost lets the command keep running after the lock is lost. */
+static inline bool tolerates_loss(const struct supervised *s) {
+    return s->options->on_lost == LOST_WARN ||
+           (s->options->on_lost == LOST_STOP_IF_TAKEN && !s->loss.is_taken);
+}
+
+static inline int64_t now_plus_kill_after_ms(const struct supervised *s) {
+    return clock_after(clock_now_ms(), s->options->kill_after_ms);
+}
+
+/* ---- supervise.c ---- */
+
+/* Returns true while we wait for the command, or for the processes that it has left. */
+bool supervised_is_working(const struct supervised *s);
+
+/* Reaps all dead children, and handles the command's end. Returns false if no child is left. */
+bool supervised_reap(struct supervised *s);
+
+/* Returns true if any selected process (background.h) is left. */
+bool supervised_has_processes(struct supervised *s);
+
+/* Returns the roster on which the nested scripts that use our lock register (steps.h). */
+const struct roster *supervised_scripts(struct supervised *s);
+
+/* ---- loss.c ---- */
+
+void loss_on_lock_event(struct supervised *s, const struct lock_event *event);
+
+/* Updates the lease's state for `event`, and returns true if this run must apply its --on-lost. */
+bool loss_is_ours_to_apply(struct supervised *s, struct step_event event);
+
+/* Handles a lock that is lost or about to expire: stops the command unless --on-lost lets it run
+ * on, reports the loss, and starts the hook. `messages` has the name of that lock. `is_orderly`:
+ * the next holder waits for us, as after `vlock stop` or for a release. */
+void loss_apply(struct supervised *s, const struct messages *messages, int64_t kill_at_ms,
+                bool is_orderly);
+
+/* Returns when to kill a command that is stopped now for its lock. */
+int64_t loss_kill_at_ms(const struct supervised *s);
+
+/* ---- stop.c ---- */
+
+/* Sets the deadline at which the main process kills a stopped or stuck guard. */
+void watchdog_update(const struct supervised *s);
+
+/* Sends --signal to the selected processes, and schedules SIGKILL for `kill_at_ms`. If they are
+ * being stopped already, this can only bring the SIGKILL forward. */
+void stop_tree(struct supervised *s, int64_t kill_at_ms);
+
+/* Sends SIGKILL if that is due. */
+void stop_advance(struct supervised *s);
+
+/* Returns when stop_advance() must be called next. */
+int64_t stop_next_action_at_ms(const struct supervised *s);
+
+/* Kills all processes because the main process was killed. Also prints the warning, as no other
+ * process is left to do so. */
+void stop_for_dead_main_process(struct supervised *s);
+
+/* Returns true if we have sent the command this signal in order to stop it. */
+bool stop_has_sent(const struct supervised *s, int signo);
+
+/* Returns true if the lock is kept for a process that cannot be killed. */
+bool stop_keeps_lock_while_stuck(const struct supervised *s);
+
+/* ---- step_request.c ---- */
+
+/* Returns true while another process can ask us to stop, or our outer run can end (steps.h). */
+bool step_request_must_poll(const struct supervised *s);
+
+/* Handles a request to stop from the script or run whose lock we use, and the end of that run. */
+void step_request_poll(struct supervised *s);
+
+#endif
