@@ -15,6 +15,7 @@ private_apt deb trixie main
 unpack_packages runsc
 mkdir -p "$into"
 cp "$scratch/unpacked/usr/bin/runsc" "$into/runsc.new"
-"$into/runsc.new" --version >/dev/null || die "the runsc that was fetched does not run here"
+# runsc may change the owner of its standard streams, so it gets only pipes.
+said=$(: | "$into/runsc.new" --version 2>&1) || die "the runsc that was fetched does not run here: $said"
 mv "$into/runsc.new" "$into/runsc"
 say "runsc: unpacked into $into"

@@ -8,27 +8,39 @@ load ../lib/helpers
 export BATS_TEST_TIMEOUT=3600
 
 # need_gvisor SECONDS: sets SANDBOX to a command prefix that runs under gVisor, or skips the test. The timeout uses
-# SIGKILL, since nothing else ends a frozen sandbox.
+# SIGKILL, since nothing else ends a frozen sandbox. runsc changes the owner of its standard streams, even if one is the
+# machine's /dev/null or a terminal. So it gets three pipes of its own, and no input.
 need_gvisor() {
-    SANDBOX=(timeout -s KILL "$1" "$TESTS/../build/gvisor/runsc" --root "$PWD/state" --network=none --ignore-cgroups
+    SANDBOX=(timeout -s KILL "$1" bash -o pipefail -c ': | { "$@" 2>&1 >&3 3>&- | cat >&2; } 3>&1 | cat' bash
+        "$TESTS/../build/gvisor/runsc" --root "$PWD/state" --network=none --ignore-cgroups
         'do' env --default-signal TMPDIR=/tmp sh -c '"$@"; exit' sh) # the shell reaps orphans
     ! grep -q __asan_init "$VLOCK_BIN" || skip 'the sanitizers need calls of their own'
-    "${SANDBOX[@]}" true </dev/null || skip 'runsc cannot start here (packaging/get-runsc.sh)'
+    "${SANDBOX[@]}" true || skip 'runsc cannot start here (packaging/get-runsc.sh)'
 }
 
 # run_in_gvisor: runs the script on stdin under gVisor with a local store, and checks that it succeeds.
 run_in_gvisor() {
     cat >scene
     need_gvisor 240
-    VLOCK_URL=local:$PWD/locks observe "${SANDBOX[@]}" bash -e scene </dev/null
+    VLOCK_URL=local:$PWD/locks observe "${SANDBOX[@]}" bash -e scene
     [ "$status" -eq 0 ]
 }
 
 suite_passes_in_gvisor() { # SUITE
     need_gvisor 3000
-    run again "$TESTS/$1.bats" "${SANDBOX[@]}" </dev/null
+    run again "$TESTS/$1.bats" "${SANDBOX[@]}"
     echo "$output"
     [ "$status" -eq 0 ]
+}
+
+@test "the sandbox passes on output and status, and leaves the owner of its caller's streams alone" {
+    ((EUID == 0)) || skip 'only root can change the owner of a file'
+    need_gvisor 240
+    touch in out err
+    chown 4242 in out err
+    "${SANDBOX[@]}" sh -c 'echo output; echo error >&2; exit 3' <in >out 2>err || echo $? >status
+    [ "$(cat out err status | xargs)" = 'output error 3' ]
+    [ "$(stat -c %u in out err | uniq)" = 4242 ]
 }
 
 @test "in an orphaned group, as under cron, the guard gets its own session, and nothing freezes" {
@@ -98,7 +110,7 @@ SH
 @test "a test that fails under gVisor is reported" {
     need_gvisor 240
     printf '%s\n' 'load "$TESTS/lib/helpers"' '@test fails { false; }' >failing.bats
-    run -1 again failing.bats "${SANDBOX[@]}" </dev/null
+    run -1 again failing.bats "${SANDBOX[@]}"
     [[ $output == *'not ok 1 fails'* ]]
 }
 
