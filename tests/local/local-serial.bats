@@ -158,3 +158,28 @@ block_in_sync() {
     [ "$(<refused)/$(xargs <<<"$output")" = '73/next 42' ]
     says 'cannot save the serial' 'free some space'
 }
+
+@test "a run or acquire that cannot save its serial leaves a free lock free" {
+    unshare -m true 2>/dev/null || skip 'only root can mount a small disk'
+    mkdir disk
+    observe unshare -m sh -ec 'mount -t tmpfs -o size=256k none disk
+        export VLOCK_URL=local:$PWD/disk/locks
+        "$VLOCK_BIN" run job -- true
+        for command in "run --serial 42 -t 1h job -- echo ran" "acquire --serial 42 -t 1h job"; do
+            cat /dev/zero >disk/filler || :
+            "$VLOCK_BIN" $command || echo $?
+            rm disk/filler
+            "$VLOCK_BIN" run -n job -- echo free
+        done'
+    [ "$(xargs <<<"$output")" = '73 free 73 free' ]
+}
+
+@test "a run that has saved a serial or a pause keeps no more files open than a plain run" {
+    count='ls -l /proc/$PPID/fd | grep -c "${VLOCK_URL#local:}"'
+    gives 0 run "$K" -c "$count"
+    plain=$output
+    for option in --serial=1 --serial=2 --pause-unless-done=1h; do
+        gives 0 run $option "$K" -c "$count"
+        prints "$plain"
+    done
+}
