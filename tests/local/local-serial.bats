@@ -139,6 +139,17 @@ block_in_sync() {
     [ "$status/$(xargs <<<"$output")" = '0/file directory' ]
 }
 
+@test "a serial that cannot be synced does not make vlock forget the earlier one" {
+    gives 0 run --serial 10 "$K" -- true
+    touch broken
+    on_test_disk observe run --serial 20 "$K" -- true
+    [ "$status" -eq 73 ]
+    gives 0 run --latest "$K" -- true # the last grant has no serial now
+    gives 75 run -n --serial 9 "$K" -- true
+    says 'its serial is 10'
+    gives 0 run -n --serial 15 "$K" -- true
+}
+
 @test "if the serial cannot be saved, the run exits with 73, and the lock goes to the next waiter" {
     unshare -m true 2>/dev/null || skip 'only root can mount a small disk'
     mkdir disk
