@@ -5,7 +5,7 @@
 # force, Kubernetes starts the next one, although the first may still run. vlock on that node stops
 # its job before the lock can pass to another.
 #
-#     kubectl create secret generic vlock --from-file=password
+#     kubectl create secret generic vlock --from-file=password --from-file=ca.crt
 #     kubectl apply -f cronjob.yaml
 apiVersion: batch/v1
 kind: CronJob
@@ -50,13 +50,14 @@ spec:
               # -n -E 0: if the job runs or ran elsewhere, this pod succeeds and does nothing.
               command: [/vlock/vlock, run, -n, -E, "0", --once, "CRON_TZ=Etc/UTC 0 2 * * *", report, --, send-report]
               env:
-                - {name: VLOCK_URL, value: "valkey://locks.example"}
+                - {name: VLOCK_URL, value: "valkeys://locks.example"}
+                - {name: VLOCK_CACERT, value: /etc/vlock/ca.crt}
                 - {name: VLOCK_PASSWORD_FILE, value: /etc/vlock/password}
               volumeMounts:
                 - {name: vlock, mountPath: /vlock}
-                - {name: password, mountPath: /etc/vlock, readOnly: true}
+                - {name: login, mountPath: /etc/vlock, readOnly: true}
           volumes:
             - name: vlock
               emptyDir: {}
-            - name: password
+            - name: login
               secret: {secretName: vlock, defaultMode: 0440}

@@ -10,11 +10,11 @@ EXAMPLES=$TESTS/../packaging
 
 # example FILE: what an administrator makes of it: our server, and this directory for /etc/vlock.
 example() {
-    sed "s|valkey://locks.example|valkey://127.0.0.1:$PORT|; s|-u local:|&$PWD/locks|
+    sed "s|valkeys://locks.example|valkeys://localhost:$TLS_PORT|; s|-u local:|&$PWD/locks|
         s|/etc/vlock|$PWD|g; s|/usr/local/bin/|$PWD/bin/|" "$EXAMPLES/$1"
 }
 
-# with_jobs JOB...: starts a server that asks for a password, and puts the jobs into ./bin, beside
+# with_jobs JOB...: starts a server with TLS and a password, and puts the jobs into ./bin, beside
 # vlock. A job writes a line to ./log, with its lock. Then, if there is a pipe ./gate, it runs until
 # somebody writes to that.
 with_jobs() {
@@ -24,7 +24,8 @@ with_jobs() {
     local ahead=$((750 - $(date -u '+%-H * 60 + %-M')))
     printf -v TZ 'XXX%s%d:%02d' "$( ((ahead > 0)) && echo -)" $((${ahead#-} / 60)) $((${ahead#-} % 60))
     export TZ
-    start_server valkey --requirepass sesame
+    start_server valkey --tls --requirepass sesame
+    cp "$CERTS/ca.crt" .
     mkdir bin locks
     ln -s "$VLOCK_BIN" bin/vlock
     for job; do
@@ -99,16 +100,23 @@ PY
     [ -z "$output$stderr" ]
 }
 
+@test "no example names a server without TLS" {
+    not grep -rE '(valkey|redis)://locks' "$EXAMPLES"/{cron,kubernetes}
+}
+
 @test "the CronJob of Kubernetes names volumes that it has, and its container's command runs" {
     with_jobs send-report
     example kubernetes/cronjob.yaml | sed "s|/vlock/vlock|$PWD/bin/vlock|" >cronjob.yaml
     python - cronjob.yaml >words <<'PY'
-import sys, yaml
+import os, sys, yaml
 pod = yaml.safe_load(open(sys.argv[1]))["spec"]["jobTemplate"]["spec"]["template"]["spec"]
 volumes = {volume["name"] for volume in pod["volumes"]}
 for container in pod["initContainers"] + pod["containers"]:
     assert {mount["name"] for mount in container["volumeMounts"]} <= volumes, container["name"]
 (job,) = pod["containers"]
+for entry in job["env"]:
+    if entry["value"].startswith("/"):  # the comment's kubectl must put this file into the Secret
+        assert f"--from-file={os.path.basename(entry['value'])}" in open(sys.argv[1]).read(), entry
 print(*[f"{entry['name']}={entry['value']}" for entry in job["env"]], *job["command"], sep="\n")
 PY
     mapfile -t words <words
