@@ -4,12 +4,14 @@
 
 load ../lib/helpers
 load ../lib/recipes
+load ../lib/crons
 
 # write_script_for TOOL LINE: writes TOOL/script, which runs LINE, and TOOL/job, which prints whether a writer and a
-# reader could take the lock.
+# reader could take the lock. TOOL/daemon starts that job as a daemon.
 write_script_for() {
     install -dm 700 "$1" "$1/locks"
     printf '#!/bin/bash\n%s\n' "$2" | install /dev/stdin "$1/script"
+    printf '#!/bin/sh\nexec setsid -f ./job\n' | install /dev/stdin "$1/daemon"
     install /dev/stdin "$1/job" <<SH
 #!/bin/sh
 unset VLOCK_HELD VLOCK_TOKEN
@@ -75,7 +77,7 @@ release_both_locks() {
     export PATH=$PWD/bin:$PATH STATUS
     sed -n '/^## The usual lines/,/^## /s/^| [^|]* | `\(.*\)` | `\(.*\)` |$/\1\t\2/p' "$TESTS/../docs/flock.md" |
         sed 's/\\|/|/g' >rows
-    [ "$(wc -l <rows)" -eq 11 ]
+    [ "$(wc -l <rows)" -eq 12 ]
     while IFS=$'\t' read -ru 7 flock_line vlock_line; do
         echo "$flock_line"
         write_script_for flock "$flock_line"
@@ -99,11 +101,14 @@ release_both_locks() {
     done 7<rows
 }
 
+# vlock_line_for WORDS: prints the vlock column of the row that begins with WORDS.
+vlock_line_for() { sed -n "s/^| $1.* | \`\(.*\)\` |\$/\1/p" "$TESTS/../docs/flock.md" | sed 's/\\|/|/g'; }
+
 @test "the documented locked block keeps the script's variables and set -e, in bash and in sh" {
     mkdir bin
     ln -s "$VLOCK_BIN" bin/vlock
     export PATH=$PWD/bin:$PATH VLOCK_URL=local:$PWD/locks
-    block=$(sed -n 's/^| a block .* | `\(.*\)` |$/\1/p' "$TESTS/../docs/flock.md" | sed 's/\\|/|/g')
+    block=$(vlock_line_for 'a block')
     block=${block/.\/job/'vlock locked job; echo $word; false; echo late'}
     for shell in bash sh; do
         observe $shell -ec "word=seen; $block; echo later"
@@ -111,6 +116,61 @@ release_both_locks() {
         await_keepers
         block=${block/\$BASHPID/$(sed -n 's/.*in sh, write `\(.*\)`.*/\1/p' "$TESTS/../docs/flock.md")}
     done
+}
+
+@test "in the rows with a keeper, the job ends before the next holder begins if its shell is killed, and with a lost lock" {
+    mkdir bin
+    ln -s "$VLOCK_BIN" bin/vlock
+    export PATH=$PWD/bin:$PATH VLOCK_URL=local:$PWD/locks
+    printf '#!/bin/sh\necho $1 >shell\necho $$ >began\nexec sleep 3000\n' | install /dev/stdin job
+    for row in 'a block' 'unlock before'; do
+        line=$(vlock_line_for "$row")
+        for end in TERM KILL break; do
+            without began
+            # The shell gives the job its PID, and has more to do after the job.
+            background bash -c "${line/.\/job/./job \$BASHPID; :}"
+            script=$!
+            until_true 30 test -s began
+            if [ $end = break ]; then
+                gives 0 break --yes job
+                until_true 30 is_no_more "$(<began)"
+            else
+                kill -s $end "$(<shell)"
+                gives 0 run -w 10m job -- test ! -e "/proc/$(<began)"
+            fi
+            wait $script || :
+            await_keepers
+        done
+    done
+}
+
+# bats test_tags=all,long
+@test "under cron, the row for a daemon keeps one copy alive, and without --wait-children each tick starts one" {
+    needs_cron
+    start_server_for_hosts
+    line=$(vlock_line_for 'one copy of a daemon')
+    other=${line/--wait-children job/other}
+    printf '%s\n' PATH=/run:/usr/bin:/bin VLOCK_URL=unix:///run/store/sock VLOCK_RESTART_GRACE=0 "* * * * * $line" \
+        "* * * * * cd app && $other; echo >>ticks" >tab
+    write_host_script <<'SH'
+printf '#!/bin/sh\nexec setsid -f sh -c "echo \\$\\$ >>copies; exec sleep 3000" <&- >&- 2>&-\n' >/run/daemon
+install /run/daemon /run/home
+install /run/daemon /run/home/app
+install -D -m 600 tab /var/spool/cron/crontabs/root
+env -i PATH=/usr/sbin:/usr/bin:/bin cron -f -L 0 &
+cd /run/home
+has_lines() { until [ "$(cat "$2" 2>/dev/null | wc -l)" -ge "$1" ]; do sleep 1; done; }
+has_lines 3 app/ticks
+cp copies first
+kill "$(cat copies)"
+has_lines 2 copies
+SH
+    start_host debian daemon "$VLOCK_BIN"
+    until_true 90 is_over "${HOSTS[0]}"
+    ends 0 "${HOSTS[0]}"
+    [ "$(wc -l <debian-daemon/first)" -eq 1 ]
+    [ "$(wc -l <debian-daemon/app/copies)" -ge 2 ]
+    not grep -v -e '--wait-children has waited' debian-daemon/mail
 }
 
 @test "flock's arguments given to vlock are refused with a pointer to docs/flock.md" {
