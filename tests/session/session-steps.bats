@@ -102,3 +102,19 @@ step_ends_first() {
     hear last
     hangs_up 0
 }
+
+@test "after a second signal, a session releases its lock without waiting for the step" {
+    session
+    asks 0 acquired acquire -t 1h --token-file token "$K"
+    start_step --token-file token --kill-after 10m
+    kill -TERM "$SESSION"
+    hear '!ending'
+    tell r release "$K"
+    until_true 30 test -e asked
+    signal_until_over() { is_over "$SESSION" || { kill -TERM "$SESSION" && false; }; } # a quick one is a duplicate
+    until_true 10 signal_until_over
+    ends 143 "$SESSION"
+    ends 0 "$NEXT"
+    rm -f held
+    ends 79 "$STEP"
+}
