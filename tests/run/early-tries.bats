@@ -1,6 +1,5 @@
 #!/usr/bin/env bats
-# The 'too early' warning of --once, for a calendar period and a cron schedule. periods.bats tests it for a
-# duration.
+# The 'too early' warning of --once, for a calendar period and a cron schedule.
 
 load ../lib/helpers
 load ../lib/clock

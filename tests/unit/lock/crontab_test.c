@@ -166,10 +166,12 @@ static bool simulate_vlock_run(const struct attempt *attempt, const struct when 
     if (now_ms >= name->ends_ms)
         name->success = name->next;
     past.success = name->success;
+    job.once_ms -= ticks_allowed_early_ms(&past, when);
     if (job.once_ms && success_blocks_run(&name->success, &job, now_ms)) {
         name->turned_away_ms = now_ms;
         return ticks_last_success_has_other_schedule(when, line->once, &past.success, true) ||
-               ticks_lost_after_ms(&past, past.success.began_ms, when_interval_ms(when, wall_ms));
+               (when->kind != WHEN_DURATION &&
+                ticks_lost_after_ms(&past, past.success.began_ms, when_interval_ms(when, wall_ms)));
     }
     warns =
         line->once && ticks_last_success_has_other_schedule(when, line->once, &past.success, false);
@@ -237,6 +239,14 @@ static void expect_no_warnings(const char *recipe, struct crontab crontab) {
           result.periods, result.warnings);
 }
 
+/* With a `duration` in --once that is as long as the interval. A late try would move the
+ * later runs, so the line is tried only once in each period. */
+static void expect_no_lost_period(const char *recipe, struct line line, const char *duration) {
+    line.once = duration;
+    line.attempts = line.intended;
+    expect_no_warnings(recipe, (struct crontab){.lines = {line}, .zones = {UTC, UTC, UTC}});
+}
+
 /* Returns how many periods the mistake has lost or doubled. */
 static unsigned expect_warnings(const char *recipe, const char *mistake, struct crontab crontab) {
     struct verdict result = simulate(&crontab);
@@ -249,7 +259,6 @@ static unsigned expect_warnings(const char *recipe, const char *mistake, struct 
 /* ---- the crontabs ---- */
 
 enum mistake {
-    ONCE_DURATION,
     HOLD_FOR,
     ZONE_NOT_PASSED,
     TWO_ZONES,
@@ -259,15 +268,11 @@ enum mistake {
     MISTAKES
 };
 
-static const char *const mistakes[MISTAKES] = {"a DUR as long as the interval",
-                                               "a hold as long as the interval",
-                                               "a zone that vlock is not told",
-                                               "hosts in two zones",
-                                               "another schedule under its name",
-                                               "a word under its name",
-                                               "a DUR under its name"};
+static const char *const mistakes[MISTAKES] = {
+    "a hold as long as the interval",  "a zone that vlock is not told", "hosts in two zones",
+    "another schedule under its name", "a word under its name",         "a DUR under its name"};
 
-static struct crontab with_mistake(struct line line, const char *duration, enum mistake mistake) {
+static struct crontab with_mistake(struct line line, enum mistake mistake) {
     struct crontab result = {.lines = {line},
                              .zones = {LONDON, LONDON, LONDON},
                              .has_one_name = true};
@@ -279,9 +284,7 @@ static struct crontab with_mistake(struct line line, const char *duration, enum 
                           7 * DAY_MS,    HOUR_MS,       line.waits};
         return result;
     }
-    result.lines[0].once = mistake == ONCE_DURATION ? duration
-                           : mistake == HOLD_FOR    ? NULL
-                                                    : line.once;
+    result.lines[0].once = mistake == HOLD_FOR ? NULL : line.once;
     result.lines[0].waits = line.waits && mistake != HOLD_FOR;
     result.vlock_zone = mistake == ZONE_NOT_PASSED ? UTC : NULL;
     result.zones[1] = mistake == TWO_ZONES ? NEW_YORK : LONDON;
@@ -313,10 +316,10 @@ int main(void) {
     for (size_t i = 0; i < sizeof recipes / sizeof *recipes; i++) {
         expect_no_warnings(recipes[i].name, (struct crontab){.lines = {recipes[i].line},
                                                              .zones = {BERLIN, BERLIN, BERLIN}});
+        expect_no_lost_period(recipes[i].name, recipes[i].line, recipes[i].duration);
         for (enum mistake m = 0; m < MISTAKES; m++)
             lost_or_doubled[m] +=
-                expect_warnings(recipes[i].name, mistakes[m],
-                                with_mistake(recipes[i].line, recipes[i].duration, m));
+                expect_warnings(recipes[i].name, mistakes[m], with_mistake(recipes[i].line, m));
     }
     expect_no_warnings("daily and weekly on one disk",
                        (struct crontab){.lines = {recipes[2].line, recipes[3].line},
