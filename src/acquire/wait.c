@@ -79,6 +79,8 @@ int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *
     if (!acq->first_position && answer->queue.place >= 0)
         acq->first_position = (unsigned)answer->queue.place + 1;
     set_watch_for_loss(&acq->set);
+    if (progress_is_hidden(progress))
+        progress->may_never_end = acquisition_advise_using_held_lock(acq, advice);
     poll_ms = clock_earlier(progress_show_holder(progress, answer),
                             paused_track_pause_and_get_poll_time(acq));
     if (!had_printed && progress->has_printed && acquisition_advise_nested(acq, advice)) {

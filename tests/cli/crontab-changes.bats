@@ -445,7 +445,7 @@ print_line_in_each_form() {
     store=local:$PWD/locks
     echo "'$VLOCK_BIN' -u '$store' locked disk && echo \$1" >job
     gives 65 crontab -u "$store" < <(printf '%s\n' '@daily flock file sh job '{a,b})
-    edited=$(sed '1s/ -n -E 0 / -q -l disk /; 2s/ -n -E 0 / -q -w 10s -E 0 -l disk /' <<<"$output")
+    edited=$(sed '1s/ -n -E 0 / -l disk /; 2s/ -n -E 0 / -w 10s -E 0 -l disk /' <<<"$output")
     gives 0 crontab -q -u "$store" <<<"$edited"
     [ "$output$stderr" = "$edited" ]
     observe env LOGNAME=ann sh -c "${edited//@daily \//\/}"

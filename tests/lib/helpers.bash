@@ -71,6 +71,7 @@ clean_environment() {
         esac
     done
     export HOME=${BATS_TEST_TMPDIR:-${BATS_FILE_TMPDIR:-/nonexistent}} LC_ALL=C.UTF-8
+    export TERM=${TERM:-dumb}    # without it, vlock takes a user's job for one of cron, and reports no wait
     export VLOCK_RESTART_GRACE=0 # each suite has a new server. server/reclaim.bats tests the default
     umask 022
 }

@@ -97,3 +97,43 @@ dump_files() { (cd "$1" && grep -r '' . | sort); }
     done
     [ "$(sort debian-after/system | xargs)" = 'root root worker worker' ]
 }
+
+# At the first of two ticks, the job `early` starts 3 s late. At each tick, three jobs take turns with `disk`.
+@test "a job with --once 1m runs in each minute although it comes early, and a planned wait sends no mail" {
+    needs_cron
+    busybox --list | grep -qx crond || skip 'there is no BusyBox with crond here'
+    cat >./jobs <<'TAB'
+MAILTO=ann
+* * * * * mkdir late 2>/dev/null && sleep 3; sh /run/vlock.sh -n -E 0 --once 1m early -c 'echo ran >>runs'; echo >>ticks
+* * * * * sh /run/vlock.sh disk sleep 4
+* * * * * sh /run/vlock.sh disk sleep 4
+* * * * * TERM=linux sh /run/vlock.sh disk sleep 4
+TAB
+    write_host_script <<'SH'
+echo 'exec /run/vlock run -u unix:///run/store/sock --restart-grace 0 "$@"' >/run/vlock.sh
+tabs=/var/spool/cron/crontabs
+mkdir $tabs
+install -m 600 jobs $tabs/root
+ln -s "$(command -v busybox)" /run/crond
+if [ "$cron" = debian ]; then set -- cron -f -L 0; else set -- /run/crond -f -L /dev/null -c $tabs; fi
+env -i PATH=/usr/sbin:/usr/bin:/bin "$@" &
+until [ "$(cat /run/home/ticks 2>/dev/null | wc -l)" = 2 ]; do sleep 1; done
+# Then only this shell, cron and ps are left.
+until ps -e --no-headers >/run/left && [ "$(wc -l </run/left)" = 3 ] && [ "$(ls /var/spool/cron)" = crontabs ]; do
+    sleep 1
+done
+SH
+    HOSTS=()
+    for cron in $CRONS; do
+        start_server_for_hosts
+        start_host "$cron" early "$VLOCK_BIN"
+    done
+    for host in "${HOSTS[@]}"; do
+        until_true 60 is_over "$host"
+        wait "$host"
+    done
+    for cron in $CRONS; do
+        not grep . "$cron-early/mail"
+        [ "$(xargs <"$cron-early/runs")" = 'ran ran' ]
+    done
+}

@@ -3,6 +3,7 @@
 #include "acquire/progress.h"
 
 #include <fcntl.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -25,6 +26,7 @@ static int64_t next_s(int64_t waited_s) {
 int main(void) {
     static const int64_t lines_s[] = {2, 30, 60, 120, 300, 600, 900, 1200};
 
+    setenv("CI", "true", 1);
     dup2(open("/dev/null", O_WRONLY | O_CLOEXEC), STDERR_FILENO); /* no terminal */
     for (size_t i = 0; i + 1 < sizeof lines_s / sizeof *lines_s; i++)
         check(next_s(lines_s[i]) == lines_s[i + 1], "after %d s the next line is due after %d s",
