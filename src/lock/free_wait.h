@@ -1,5 +1,5 @@
 /* free_wait.h - decides when a wait for a free lock is over (`vlock wait`, and `wait` in a
- * session).
+ * session), and what `locked` answers.
  *
  * A lock without a holder is not free yet while clients are queued for it, or during a grace
  * period, in which a lost holder may still be working. A waiter that runs takes such a lock within
@@ -41,8 +41,20 @@ void free_wait_fill_request(const struct free_wait *wait, const char *name,
                             struct request *request);
 
 /* Takes the answer to `request`, and returns what to do. If the lock has no holder but is not free,
- * sets answer->kept and answer->ttl_ms, as the store would for an acquire. */
+ * sets answer->kept, and answer->ttl_ms to what is left of a grace period, if there is one. */
 enum free_wait_step free_wait_on_answer(struct free_wait *wait, const struct request *request,
                                         struct answer *answer, int64_t now_ms);
+
+enum locked_step {
+    LOCKED_YES,
+    LOCKED_NO,
+    LOCKED_RESEND, /* send the next request now */
+    LOCKED_POLL    /* send the next request after FREE_WAIT_POLL_MS */
+};
+
+/* The same for `locked`, whose `wait` must begin with `is_known`. A lock without a holder is polled
+ * until a waiter has got it, or the waiters count as frozen. A grace period is not waited for. */
+enum locked_step free_wait_on_locked_answer(struct free_wait *wait, const struct request *request,
+                                            struct answer *answer, int64_t now_ms);
 
 #endif

@@ -27,7 +27,7 @@ struct query {
     /* This `wait` subscribes to the store's notifications, on behalf of all waits for the same
      * key. */
     bool listens;
-    struct free_wait state; /* of a `wait` */
+    struct free_wait state; /* of a `wait` or a `locked` */
     char text[];            /* the lock's key, and then the token to compare with the holder's */
 };
 
@@ -64,7 +64,7 @@ static void send_query(struct session *s, struct query *query) {
     int64_t now_ms = clock_now_ms(), deadline_ms = query->task->deadline_ms;
     int64_t answer_by_ms = connect_deadline_ms(s->set->connect);
 
-    if (query->task->verb == VERB_WAIT)
+    if (query->task->verb == VERB_WAIT || query->task->verb == VERB_LOCKED)
         free_wait_fill_request(&query->state, query->task->name, &query->request);
     query->request.waits = query->listens && query->state.listens;
     query->request.retry.will_wait = query->task->verb == VERB_WAIT && deadline_ms == CLOCK_NEVER;
@@ -118,6 +118,7 @@ void session_begin_query(struct session *s, struct task *task) {
     snprintf(query->text, key_bytes, "%s%s", prefix, h ? key : task->name);
     memcpy(query->text + key_bytes, token, strlen(token) + 1);
     query->task = task;
+    query->state.is_known = task->verb == VERB_LOCKED;
     query->by_key =
         (struct table_entry){.owner = query, .hash = text_hash(query->text, key_bytes - 1)};
     query->request = lists ? report_peek_request(s->details) : (struct request){.kind = REQ_PEEK};
@@ -257,6 +258,31 @@ static void on_wait_reply(struct session *s, struct query *query, struct answer 
     }
 }
 
+static void on_locked_reply(struct session *s, struct query *query, struct answer found) {
+    int64_t now_ms = clock_now_ms(), poll_ms = now_ms + FREE_WAIT_POLL_MS;
+    enum locked_step step =
+        free_wait_on_locked_answer(&query->state, &query->request, &found, now_ms);
+
+    /* A session that is closing must answer before it exits, so it gives the waiters less time. */
+    if (step == LOCKED_POLL && s->stage == SESSION_CLOSING &&
+        poll_ms + FREE_WAIT_POLL_MS >= s->close_by_ms)
+        step = LOCKED_NO;
+    switch (step) {
+    case LOCKED_YES:
+        answer_query(s, query, EXIT_DONE, "yes", &found);
+        return;
+    case LOCKED_NO:
+        answer_query(s, query, EXIT_NO, "no", &found);
+        return;
+    case LOCKED_RESEND:
+        send_query(s, query);
+        return;
+    case LOCKED_POLL:
+        store_wake_at(query->lock.at, poll_ms);
+        return;
+    }
+}
+
 static void on_query_reply(struct session *s, struct query *query, const struct store_event *by) {
     const struct answer *found = &by->answer;
     struct task *task = query->task;
@@ -284,7 +310,7 @@ static void on_query_reply(struct session *s, struct query *query, const struct 
         answer_query(s, query, held ? EXIT_DONE : EXIT_NO, held ? "yes" : "no", found);
         return;
     case VERB_LOCKED:
-        answer_query(s, query, held ? EXIT_DONE : EXIT_NO, held ? "yes" : "no", found);
+        on_locked_reply(s, query, *found);
         return;
     case VERB_STATUS:
         answer_query(s, query, EXIT_DONE, held ? "held" : "free", found);

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
-# vlock wait ends only when no client is queued, and no command takes a pattern or a list for one free lock.
+# For vlock wait and locked, a lock is free only when no client is queued. No command takes a pattern or a list for
+# one free lock.
 # also on: valkey cluster quorum
 
 load ../lib/helpers
@@ -41,12 +42,37 @@ expire_before_frozen_waiter() {
     hangs_up 0
 }
 
+@test "locked says yes until the last queued run has begun, also in a session" {
+    take -t 1h "$K"
+    local runs=()
+    for n in 1 2 3 4; do
+        background "$VLOCK_BIN" run -q "$K" -- sh -c 'echo >>begun; sleep 1.1'
+        runs+=($!)
+        until_true 30 wait_for_it "$K" $n
+    done
+    session
+    touch begun
+    gives 0 release --token "$TOKEN" "$K"
+    { while asks 0 yes locked "$K"; do :; done && cp begun seen; } 3>&- &
+    local asker=$!
+    while "$VLOCK_BIN" locked "$K"; do :; done
+    [ "$(wc -l <begun)" -eq 4 ]
+    wait $asker
+    [ "$(wc -l <seen)" -eq 4 ]
+    for pid in "${runs[@]}"; do ends 0 "$pid"; done
+    hangs_up 0
+}
+
 @test "a frozen waiter makes wait -n busy, but only delays a longer wait, and locked ignores it" {
     expire_before_frozen_waiter
     gives 75 wait -n "$K"
     says 'reserved for waiters'
+    hides left
     session
     asks 75 busy wait -n "$K"
+    asks 1 no locked "$K"
+    gives 0 session <<<"last locked $K"
+    [[ $output == *'last 1 no '* ]]
     tell one wait "$K"
     tell two wait -w 10m "$K"
     gives 0 wait -w 10m "$K"

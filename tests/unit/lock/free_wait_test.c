@@ -48,7 +48,40 @@ static void test_grace_and_names(void) {
           "a name that a foreign client has held during the wait is known");
 }
 
+static enum locked_step hear_locked(struct answer answer, int64_t now_ms) {
+    struct request request = {.kind = REQ_PEEK};
+
+    free_wait_fill_request(&state, "a*", &request);
+    return free_wait_on_locked_answer(&state, &request, &answer, now_ms);
+}
+
+static enum locked_step begin_locked(struct answer answer) {
+    state = (struct free_wait){.is_known = true};
+    return hear_locked(answer, 1000);
+}
+
+static void test_locked(void) {
+    const struct answer queued = {.fence = 1, .queue.waiting = 1};
+    const struct answer of_quorum = {.fence = 1, .members.count = 3};
+
+    check(begin_locked((struct answer){.ttl_ms = 5}) == LOCKED_YES &&
+              begin_locked((struct answer){0}) == LOCKED_NO,
+          "one answer is enough for a lock that is held, or that nobody waits for");
+    check(begin_locked((struct answer){.grace.left_ms = 9, .queue.waiting = 1}) == LOCKED_NO,
+          "a grace period is not waited for");
+    check(begin_locked(queued) == LOCKED_POLL && hear_locked(queued, 3999) == LOCKED_POLL &&
+              hear_locked(queued, 4000) == LOCKED_NO,
+          "a waiter that does not take the lock within 3 s no longer counts");
+    check(begin_locked(queued) == LOCKED_POLL &&
+              hear_locked((struct answer){.fence = 2}, 1200) == LOCKED_YES,
+          "a holder between two answers counts");
+    check(begin_locked(of_quorum) == LOCKED_RESEND && hear_locked(of_quorum, 1001) == LOCKED_NO,
+          "a quorum must show the same free lock twice");
+}
+
 int main(void) {
+    test_locked();
+    state = (struct free_wait){0};
     test_queue();
     test_grace_and_names();
     return check_done();
