@@ -121,11 +121,16 @@ static void from_elsewhere(struct record *record) {
     snprintf(record->host.machine, sizeof record->host.machine, "host:elsewhere");
 }
 
+static void from_other_machine_id(struct record *record) {
+    snprintf(record->host.machine, sizeof record->host.machine, "%032d", 1);
+}
+
 static void of_another_name(struct record *record) {
     snprintf(record->key, sizeof record->key, "another");
 }
 
 static void test_places(struct local *local) {
+    struct record_host here;
     uint64_t fence;
 
     local_ask(local, REQ_ACQUIRE, "boot", "alice", ID_1, TTL_NONE);
@@ -146,11 +151,12 @@ static void test_places(struct local *local) {
     check(refused(local, "far", EXIT_SYSTEM) && strstr(local->why.text, "host:elsewhere"),
           "what it holds is an error");
     local_ask(local, REQ_ACQUIRE, "farther", "alice", ID_1, 1);
-    rewrite("farther", from_elsewhere);
+    rewrite("farther", from_other_machine_id);
     rewrite("farther", from_earlier_boot);
     local_sleep_until(local->answer.asked_ms + 1);
-    check(refused(local, "farther", EXIT_SYSTEM) && strstr(local->why.text, "host:elsewhere"),
-          "what another kernel's machine holds is one, its time over or not");
+    check(record_get_current_host(&here, NULL) == DONE &&
+              refused(local, "farther", EXIT_SYSTEM) == !strchr(here.machine, ':'),
+          "so is what another kernel's machine has held, if both have a machine id");
     local_ask(local, REQ_ACQUIRE, "near", "alice", ID_1, 1000);
     local_ask(local, REQ_RELEASE, "near", "alice", ID_1, 0);
     rewrite("near", from_elsewhere);
