@@ -579,7 +579,8 @@ enum outcome address_parse_from(const char *url, const char *source, struct addr
         parser.url.length--;
     if (parser.url.length == 0)
         return error_set(why, FAILED, EXIT_CONFIG,
-                         "the store's URL%s%s is empty: set it, or write local: for this machine",
+                         "the store's URL%s%s is empty: set it, or write local: for this user "
+                         "alone",
                          source ? " " : "", source ? source : "");
     count = count_urls(parser.url);
     outcome = count > 1 ? address_read_quorum(&parser, count) : address_parse_single(&parser);

@@ -36,9 +36,20 @@ with_pipe() {
     sed -n 's/^  \([a-z]\+\)  .*/\1/p' <<<"$output" >listed
     [ "$(head -n 7 listed | xargs)" = 'run acquire release extend reacquire owned locked' ]
     diff <(commands | sort) <(sort listed)
-    [[ $output == *'-u local:'*'url = valkey://HOST'* ]]
+    [[ ${output//$'\n'/ } == *'-u local:'*'this user alone'*'url = valkey://HOST'*'url = local:/var/lib/vlock'* ]]
     grep -qF 'vlock help exit | store | formats' <<<"$output"
     not grep -qw top <<<"$output"
+}
+
+@test "the example of the overview runs without a store" {
+    unshare -rm true 2>/dev/null || skip 'no mount namespace can stand in for /run/lock'
+    mkdir bin
+    ln -s "$VLOCK_BIN" bin/vlock
+    gives 0 help
+    observe env -u VLOCK_URL "PATH=$PWD/bin:$PATH" unshare -rm sh -c \
+        "mount -t tmpfs none /run/lock && $(sed -n 's/^Example: //p' <<<"$output")"
+    [ "$status" -eq 0 ]
+    prints 'it works'
 }
 
 @test "the overview says how to carry the token, and only the commands that take it as an operand say so" {
