@@ -70,3 +70,13 @@ void crontab_name_make(struct crontab_names *names, const struct crontab_job *jo
     if (!*job->user)
         snprintf(name + length, CRONTAB_NAME_BYTES - length, "-\"$LOGNAME\"");
 }
+
+bool crontab_name_is_of_program(const char *name, const char *program) {
+    const char *hash;
+
+    if (!text_begins(name, program) || name[strlen(program)] != '-')
+        return false;
+    hash = name + strlen(program) + 1;
+    return strspn(hash, "0123456789abcdef") == HASH_DIGITS &&
+           (hash[HASH_DIGITS] == '\0' || hash[HASH_DIGITS] == '-');
+}

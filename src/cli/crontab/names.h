@@ -6,6 +6,7 @@
 #ifndef VLOCK_CLI_CRONTAB_NAMES_H
 #define VLOCK_CLI_CRONTAB_NAMES_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -35,5 +36,11 @@ void crontab_name_reserve(struct crontab_names *names, const char *line);
 /* Generates an unused lock name for `job`, and writes it to `name` as a shell word. */
 void crontab_name_make(struct crontab_names *names, const struct crontab_job *job,
                        char name[CRONTAB_NAME_BYTES]);
+
+/* An fnmatch(3) pattern that all generated names match. */
+#define CRONTAB_NAME_PATTERN "*-[0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f]*"
+
+/* Returns true if `name` has the form of a name that is generated for a job of `program`. */
+bool crontab_name_is_of_program(const char *name, const char *program);
 
 #endif
