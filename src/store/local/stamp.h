@@ -8,7 +8,7 @@
  *
  * The wall clock may be behind after a boot, until NTP has set it. So a carried grant keeps its end
  * by the wall clock, and is shifted again if that clock jumps forward. This lasts until the grant
- * changes, or its holder asks about it and so relies on the remaining time.
+ * changes, or its holder renews it and so relies on the remaining time.
  *
  * The stamp is an entry of the record's `freed` field, with the length of a request id:
  *
