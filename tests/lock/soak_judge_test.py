@@ -451,8 +451,6 @@ class JudgeTest(unittest.TestCase):
                 self.assert_finds("broken pauses", held_lock(1, 2, 1, **job), evidence)
                 self.assert_finds(None, held_lock(1, 2, 1, **job), evidence, *restart_faults(5))
                 self.assert_finds("broken pauses", held_lock(1, 2, 1, ended=7.5, **job), evidence, (2, 7.4))
-                self.assert_finds(None if deed == "group-hup" else "broken pauses",
-                                  held_lock(1, 2, 1, ended=7.5, program="older", **job), evidence, (2, 7.4))
             self.assert_finds(None, held_lock(1, 2, 1, **job), refused_run(3, 4), call("status", 8, paused=True))
 
     def test_a_signal_after_the_job_has_finished_may_leave_the_lock_free_or_paused(self):

@@ -232,8 +232,8 @@ class Client:
         turn, background = turn or \
             self.new_turn("run", names, **fields), threading.Thread(target=meanwhile, daemon=True)
         words, step = itertools.cycle([word for it in steps for word in (*3 * ["still"], it)] or ["still"]), None
-        # A leftover would keep the job's flock. The last release stops it by default, and lacks this option.
-        stops = ["--stop-children"] * (turn.deed in LEFTOVER_DEEDS and self.program == "new")
+        # A leftover would keep the job's flock.
+        stops = ["--stop-children"] * (turn.deed in LEFTOVER_DEEDS)
         child = ChildProcess([*self.vlock, "run", *acquire_options(turn), *turn.options, *stops, "--kill-after",
                               f"{KILL_AFTER}s", "--log", "-", *["--pause-on-failure", FAILURE_PAUSE] * turn.pauses,
                               *(word for name in names[1:] for word in ("-l", name)), names[0], "--", "sh", JOB_SCRIPT,

@@ -31,7 +31,6 @@ PAUSE_COMMAND_TTL = 10   # the TTL with which `vlock pause` acquires the lock be
 RECLAIM_TRIPS = 2  # extra round trips to reclaim a lost lock: the reclaim, and the repeated request
 RECONNECT_TRIPS = 3   # extra round trips on a new connection: Sentinels or redirections, and loading the script
 
-HUP_WINDOW = 5  # under the last release, a command that runs this long after HUP can still succeed
 
 SIGKILL_DEEDS = {"main", "guard", "both", "group"}
 SIGNAL_SENT_BY = {**dict.fromkeys(SIGKILL_DEEDS, signal.SIGKILL), "term": signal.SIGTERM, **GROUP_SIGNALS}
@@ -281,21 +280,13 @@ class Judge:
         return [call for call in self.calls[name] if call.verb == "resume" and call.ended > pauser.began and
                 (call.name or isinstance(pauser, Call) and not pauser.name)]
 
-    def must_count_as_interrupted(self, turn):
-        """True if a signal has ended the command, and vlock must know that. To the last release, a command can seem
-        to have survived its HUP after a long stall."""
-        if turn.program == "older" and turn.deed == "group-hup" and turn.signalled_at is not None and \
-                self.stalled_too_long(turn.signalled_at, turn.ended, HUP_WINDOW, 1):
-            return False
-        return turn.interrupted
-
     def guaranteed_pause_span(self, name, pauser):
         """Returns the interval in which only runs with --during-pause may get the lock. For a failed job it starts at
         the grant, because the lock must never be free between the job and its pause."""
         if isinstance(pauser, Call):
             since = pauser.ended if pauser.status == 0 else math.inf
         elif pauser.armed:
-            has_failed = pauser.armed == "fails" or self.must_count_as_interrupted(pauser)
+            has_failed = pauser.armed == "fails" or pauser.interrupted
             since = pauser.granted if has_failed and pauser.granted is not None else math.inf
         else:
             has_failed = pauser.status in (3, 79) if pauser.kind == "run" else pauser.released
