@@ -7,7 +7,7 @@
 
 #include "base/text.h"
 
-enum { SIGN = '@', IS_LEASE = 1, IS_CARRIED = 2, TIME_DIGITS = 11, HASH_DIGITS = 8 };
+enum { SIGN = '@', OUTLIVES_PROCESS = 1, IS_CARRIED = 2, TIME_DIGITS = 11, HASH_DIGITS = 8 };
 enum {
     FLAGS_AT = 1,
     WALL_AT = 2,
@@ -43,7 +43,7 @@ bool stamp_find(const struct record *record, struct stamp *out) {
         flags = parse_hex(at + FLAGS_AT, 1);
         *out = (struct stamp){.wall_ms = parse_hex(at + WALL_AT, TIME_DIGITS),
                               .host_ms = parse_hex(at + HOST_AT, TIME_DIGITS),
-                              .is_lease = flags & IS_LEASE,
+                              .outlives_process = flags & OUTLIVES_PROCESS,
                               .is_carried = flags & IS_CARRIED};
         return true;
     }
@@ -69,7 +69,8 @@ void stamp_add(struct record *record, const struct stamp *stamp) {
     char freed[sizeof record->freed];
 
     snprintf(freed, sizeof freed, "%c%x%011llx%011llx%08x%.*s", SIGN,
-             (unsigned)((stamp->is_lease ? IS_LEASE : 0) | (stamp->is_carried ? IS_CARRIED : 0)),
+             (unsigned)((stamp->outlives_process ? OUTLIVES_PROCESS : 0) |
+                        (stamp->is_carried ? IS_CARRIED : 0)),
              clamp_time(stamp->wall_ms), clamp_time(stamp->host_ms), stamp_hash_grant(record),
              (int)sizeof freed - 1 - STAMP_BYTES, record->freed);
     stpcpy(record->freed, freed);

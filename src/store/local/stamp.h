@@ -14,7 +14,7 @@
  *
  *     '@', FLAGS (1 hex digit), WALL (11), BOOT (11), HASH (8)
  *
- * FLAGS has 1 for is_lease and 2 for is_carried. WALL and BOOT are in milliseconds. HASH is
+ * FLAGS has 1 for outlives_process and 2 for is_carried. WALL and BOOT are in milliseconds. HASH is
  * stamp_hash_grant(). A writer that does not know stamps keeps the entry like a request id, so a
  * stamp counts only while HASH matches the record. */
 #ifndef VLOCK_STORE_LOCAL_STAMP_H
@@ -32,7 +32,7 @@ enum {
 
 struct stamp {
     int64_t wall_ms, host_ms; /* one instant, on the wall clock and on the record's boot clock */
-    bool is_lease;            /* the exclusive grant is not tied to a process: see reboot.c */
+    bool outlives_process;    /* of the exclusive grant: see reboot.c */
     bool is_carried;
 };
 

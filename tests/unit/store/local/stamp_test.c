@@ -27,7 +27,7 @@ static void test_shift(void) {
 }
 
 static void test_stored_form(void) {
-    const struct stamp stamp = {.wall_ms = 0x1a2b, .host_ms = 0x3c, .is_lease = true};
+    const struct stamp stamp = {.wall_ms = 0x1a2b, .host_ms = 0x3c, .outlives_process = true};
     struct record record = {.fence = 7, .expires_ms = 9, .host.boot = "boot", .grant_id = "id"};
     struct stamp found;
 
@@ -38,7 +38,7 @@ static void test_stored_form(void) {
           "a stamp takes the place of the oldest id");
     record_mark_released_by_other(&record, "0123456789abcdef0123456789abcdef");
     check(stamp_find(&record, &found) && found.wall_ms == stamp.wall_ms &&
-              found.host_ms == stamp.host_ms && found.is_lease && !found.is_carried,
+              found.host_ms == stamp.host_ms && found.outlives_process && !found.is_carried,
           "it is found behind a newer id");
     record.expires_ms++;
     check(!stamp_find(&record, &found), "it does not count once the grant has changed");
