@@ -150,3 +150,14 @@ other_server_saw_no_login() { [ -z "$("$SERVER_KIND-cli" -s "$OTHER_SOCK" acl lo
     hides "$RIG_PASSWORD"
     stop_rig
 }
+
+@test "a nested vlock prefers a client certificate of its own" {
+    write own.conf "url = $OURS" "cert = $CERTS/client.crt" "key = $CERTS/client.key"
+    write url.conf "url = $OURS?ssl_certfile=$CERTS/client.crt&ssl_keyfile=$CERTS/client.key"
+    install -m 600 "$CERTS"/client.{crt,key} .
+    write "$MINE" "url = $OURS" 'user = app' 'password = hunter2' "cacert = $CERTS/ca.crt" "cert = $PWD/client.crt" \
+        "key = $PWD/client.key"
+    for file in own.conf url.conf; do
+        gives 0 run "$K" -- sh -ec 'mv client.key closed; "$VLOCK_BIN" --config "$0" locked "$K"; mv closed client.key' "$file"
+    done
+}
