@@ -81,3 +81,50 @@ on_own_host() {
     VLOCK_URL=local:$shared/locks HOME=$shared STEP=$as_nobody sh scene
     rm -r "$shared"
 }
+
+# as_user_on_own_host SHELL-CODE: runs the code as root in a copy of this directory, with an empty /run/lock, /dev/shm
+# and /tmp. $as_nobody runs a command as another user.
+as_user_on_own_host() {
+    export as_nobody='setpriv --reuid 65534 --regid 65534 --clear-groups'
+    unshare -m $as_nobody true || skip 'only root can change its user'
+    write_scene
+    cp "$VLOCK_BIN" copy
+    observe unshare -m sh -ec 'mount -t tmpfs -o mode=1777 tmpfs /mnt; install -m 755 copy scene /mnt; cd /mnt
+        for parent in /run/lock /dev/shm /tmp; do mount -t tmpfs -o mode=1777 tmpfs $parent; done
+        export HOME=/mnt TMPDIR=/mnt VLOCK_BIN=/mnt/copy VLOCK_URL=local:/mnt/locks; '"$1"
+}
+
+@test "without /run/lock, a release finds its step after a logout has emptied /dev/shm" {
+    BETWEEN='rmdir /dev/shm/vlock-*' as_user_on_own_host 'chmod 755 /run/lock; $as_nobody sh scene'
+    [ "$status" -eq 0 ]
+}
+
+# pretends_to_be_root COMMAND: a user who runs vlock behind that command meets the same user without it, and leaves
+# root's directory alone.
+pretends_to_be_root() {
+    as_user_on_own_host 'for side in STEP RELEASE; do $as_nobody env "$side='"$1"'" sh scene; done
+        export VLOCK_URL=local:
+        $as_nobody '"$1"' ./copy acquire -t 1h --token-file token "$K"
+        $as_nobody ./copy locked "$K"
+        ./copy run -n "$K" -- stat -c "%n %u" /run/lock/vlock-0 /run/lock/vlock-65534'
+    [ "$status/${lines[*]}" = '0//run/lock/vlock-0 0 /run/lock/vlock-65534 65534' ]
+}
+
+@test "under fakeroot, the private directory is the user's own" {
+    command -v fakeroot || skip 'fakeroot is not installed'
+    ! grep -q __asan_init "$VLOCK_BIN" || skip 'the sanitizers must be loaded before any other library'
+    pretends_to_be_root fakeroot
+}
+
+@test "under unshare -r, the private directory is the user's own" {
+    setpriv --reuid 65534 unshare -r true || skip 'this needs user namespaces'
+    pretends_to_be_root 'unshare -r'
+}
+
+@test "a release waits for its step if the kernel has only the locks of a process, as an older gVisor" {
+    write_scene
+    start_server "${VLOCK_TEST_SERVER:-valkey}"
+    export VLOCK_URL=unix://$SOCK
+    # 36 and 37 are F_OFD_GETLK and F_OFD_SETLK.
+    python3 "$TESTS/tools/refuse.py" fcntl::36 EINVAL python3 "$TESTS/tools/refuse.py" fcntl::37 EINVAL sh scene
+}

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """refuse.py CALL ERRNO CMD...: runs CMD under a seccomp filter that answers the system call CALL with
-ERRNO. CALL may name a first argument, as in prctl:36. CALL+ also means all calls that Linux got later.
-All that CMD starts inherits the filter."""
+ERRNO. CALL may name a first argument, as in prctl:36, or a second, as in fcntl::37.
+CALL+ also means all calls that Linux got later. All that CMD starts inherits the filter."""
 import ctypes
 import errno
 import functools
@@ -34,7 +34,8 @@ def refuse(call, error):
     test = AT_LEAST if call.endswith("+") else EQUALS
     steps = [(LOAD, 0, 0, NUMBER_AT), (test, 0, 3 if argument else 1, numbers()[name])]
     if argument:
-        steps += [(LOAD, 0, 0, ARGUMENT_AT), (EQUALS, 0, 1, int(argument))]
+        steps += [(LOAD, 0, 0, ARGUMENT_AT + 8 * argument.count(":")),
+                  (EQUALS, 0, 1, int(argument.lstrip(":")))]
     steps += [(RETURN, 0, 0, FAIL | getattr(errno, error)), (RETURN, 0, 0, ALLOW)]
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
     program = struct.pack("HP", len(steps), ctypes.addressof(code))
