@@ -12,7 +12,10 @@
  * A login from a file stays in that file. `vlock run` does not export it, because a variable
  * applies to every server, and each process of the job could read a password. It exports where its
  * files are instead. A nested vlock reads them besides its own, which differ if the job has changed
- * HOME, the profile or --config, and uses only their login, for the server that they name. */
+ * HOME, the profile or --config, and uses only their login, for the server that they name.
+ *
+ * A login from options must not reach another server either. The run exports it together with its
+ * store, and a nested vlock takes it in place of the usual variables only for that server. */
 #ifndef VLOCK_CONF_CONFIG_H
 #define VLOCK_CONF_CONFIG_H
 
@@ -26,6 +29,8 @@
 
 #define CONFIG_OF_SYSTEM      "/etc/vlock/vlock.conf"
 #define CONFIG_OUTER_VARIABLE "VLOCK_OUTER_CONFIG"
+/* A list of percent-encoded OPTION=VALUE. Each run adds url=STORE, followed by its options. */
+#define CONFIG_LOGIN_VARIABLE "VLOCK_OUTER_LOGIN"
 
 enum { CONFIG_SYSTEM, CONFIG_USER, CONFIG_OPTION, CONFIG_FILES }; /* indexes into files[] */
 
@@ -63,6 +68,10 @@ enum outcome config_check_store(const struct setting *url, struct error *why);
 /* Sets VLOCK_OUTER_CONFIG to the files and the profile of `config`. `exported_url` is the value of
  * VLOCK_URL if that stands for the files' url, else NULL. Returns false if out of memory. */
 bool config_export_sources(const struct config *config, const char *exported_url);
+
+/* Returns the value that the innermost enclosing run on the server at `address` has for `option` in
+ * VLOCK_OUTER_LOGIN, or NULL. The string lasts as long as the process. */
+const char *config_outer_login(enum option option, const struct address *address);
 
 /* Zeroes and frees what config_load() has read. */
 void config_free(struct config *config);

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # A login from a configuration file stays in that file: a job does not inherit it, and a nested vlock reads it there.
+# A login from options stays with its store.
 # shellcheck disable=SC2016,SC2317 # the commands of `run` expand their own variables; for_each_form calls check()
 
 load ../lib/helpers
@@ -103,11 +104,11 @@ other_server_saw_no_login() { [ -z "$("$SERVER_KIND-cli" -s "$OTHER_SOCK" acl lo
     prints $'app\napp\nadmin'
 }
 
-@test "a login from an option or a variable is still passed on, and the job may override that of a file" {
+@test "a login from an option or a variable wins over that of a file, also in the job" {
     write "$MINE" "url = ${OURS/:\/\//://app:hunter2@}" "cacert = $CERTS/ca.crt"
     write admin admin2
-    gives 0 run --user admin --password-file admin "$K" -- sh -ec 'cd /; "$VLOCK_BIN" locked "$K"; env | grep ^VLOCK_'
-    grep -x "VLOCK_PASSWORD_FILE=$PWD/admin" <<<"$output"
+    gives 0 run --user admin --password-file admin "$K" -- sh -ec 'cd /; "$VLOCK_BIN" locked "$K"; "$VLOCK_BIN" config'
+    grep -F "$PWD/admin" <<<"$output" | grep -F -- '--password-file of the outer run'
     hides hunter2
     gives 77 run "$K" -- env VLOCK_PASSWORD=wrong "$VLOCK_BIN" locked "$K"
     gives 0 run "$K" -- env VLOCK_URL="${OURS/:\/\//://admin:admin2@}" "$VLOCK_BIN" locked "$K"
@@ -152,12 +153,65 @@ other_server_saw_no_login() { [ -z "$("$SERVER_KIND-cli" -s "$OTHER_SOCK" acl lo
 }
 
 @test "a nested vlock prefers a client certificate of its own" {
-    write own.conf "url = $OURS" "cert = $CERTS/client.crt" "key = $CERTS/client.key"
+    write own.conf "cert = $CERTS/client.crt" "key = $CERTS/client.key"
     write url.conf "url = $OURS?ssl_certfile=$CERTS/client.crt&ssl_keyfile=$CERTS/client.key"
     install -m 600 "$CERTS"/client.{crt,key} .
-    write "$MINE" "url = $OURS" 'user = app' 'password = hunter2' "cacert = $CERTS/ca.crt" "cert = $PWD/client.crt" \
-        "key = $PWD/client.key"
+    write "$MINE" "url = $OURS" "cacert = $CERTS/ca.crt" "cert = $PWD/client.crt" "key = $PWD/client.key"
+    export VLOCK_USER=app VLOCK_PASSWORD=hunter2
     for file in own.conf url.conf; do
         gives 0 run "$K" -- sh -ec 'mv client.key closed; "$VLOCK_BIN" --config "$0" locked "$K"; mv closed client.key' "$file"
+    done
+}
+
+# login_options: sets LOGIN to options with the whole login for our server.
+login_options() {
+    write 'pass,word=%' hunter2
+    LOGIN=(-u "$OURS" --user app --password-file 'pass,word=%' --insecure --sni localhost
+        --cert "$CERTS/client.crt" --key "$CERTS/client.key")
+}
+
+@test "a login from options serves its store at any depth, and no other server" {
+    login_options
+    write job 'cd /; env | grep ^VLOCK_; "$VLOCK_BIN" locked "$K"; "$VLOCK_BIN" run "$K-2" -- "$VLOCK_BIN" locked "$K"' \
+        '"$VLOCK_BIN" -u "$OTHER" run "$K" -- "$VLOCK_BIN" -u "$OURS" locked "$K"' \
+        'VLOCK_URL=$OTHER "$VLOCK_BIN" run "$K" -- "$VLOCK_BIN" config --json | jq -e "[.settings |
+            .user, .[\"password-file\"], .sni, .insecure, .cert, .key | .set] | any | not"'
+    gives 0 "${LOGIN[@]}" run "$K" -- sh -e job
+    hides hunter2 VLOCK_{USER,PASSWORD,SNI,INSECURE,CERT,KEY}
+    other_server_saw_no_login
+}
+
+@test "the TLS settings in the query of a URL stay with that store" {
+    gives 0 -u "$OURS?username=app&password=hunter2&ssl_cert_reqs=none" run "$K" -- sh -ec \
+        '"$VLOCK_BIN" locked "$K"; "$VLOCK_BIN" -u valkeys://127.0.0.1:1 config --json'
+    [ "$(jq .settings.insecure.set <<<"$output")" = false ]
+}
+
+@test "an exported variable serves both servers, also beside the option, and the job's own variable or option wins" {
+    login_options
+    write admin admin2
+    file_for_other='"$VLOCK_BIN" -u "$OTHER" config --json | jq -r ".settings[\"password-file\"].value"'
+    VLOCK_PASSWORD_FILE='pass,word=%' gives 0 "${LOGIN[@]}" run "$K" -c "$file_for_other"
+    prints "$PWD/pass,word=%"
+    gives 0 "${LOGIN[@]}" run "$K" -c 'export VLOCK_PASSWORD_FILE=$PWD/pass,word=%; '"$file_for_other"
+    prints "$PWD/pass,word=%"
+    VLOCK_PASSWORD=wrong VLOCK_PASSWORD_FILE=admin gives 0 "${LOGIN[@]}" run "$K" -- "$VLOCK_BIN" locked "$K"
+    gives 77 "${LOGIN[@]}" run "$K" -- env VLOCK_PASSWORD_FILE=admin "$VLOCK_BIN" locked "$K"
+    gives 0 "${LOGIN[@]}" run "$K" -- "$VLOCK_BIN" --user admin --password-file admin run "$K-2" -- sh -ec \
+        '"$VLOCK_BIN" locked "$K"; "$VLOCK_BIN" config --json'
+    [ "$(jq -r .settings.user.value <<<"$output")" = admin ]
+}
+
+@test "the password options for Sentinels, a cluster and a quorum stay with their store" {
+    job='"$VLOCK_BIN" run -n "$K-2" -- "$VLOCK_BIN" locked "$K"; "$VLOCK_BIN" -u "$OTHER" run "$K" -- env'
+    for store in sentinel cluster quorum; do
+        "start_$store" --password
+        write password "$RIG_PASSWORD"
+        write sentinel "${SENTINEL_PASSWORD-none}"
+        VLOCK_CACERT=$CERTS/ca.crt gives 0 -u "$RIG_URL" --user default --password-file password \
+            --sentinel-password-file sentinel run "$K" -- sh -ec "$job"
+        hides VLOCK_PASSWORD VLOCK_SENTINEL
+        other_server_saw_no_login
+        stop_rig
     done
 }
