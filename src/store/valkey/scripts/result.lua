@@ -5,10 +5,12 @@
 --       success   the job has succeeded
 --       delay=MS  the job counts as started this long after it got the lock
 --       unused    the job has not started, because another of its locks was busy
+--       step      this is the end of a step, which only sets or removes the field `failed`
 -- Writes an event (events.lua), the counter `settled` (state.lua), and in the fence hash:
 --       result   a long string (names.lua), 'FENCE ENDED STATUS OUTCOME WHO BY'. WHO is the name of
 --                the holder, and BY the name of the client that has broken or stopped its lock
 --       success  the start time of the last successful job
+--       failed   the fence of a grant with --pause-unless-done whose last step has failed
 -- Relies on: being called before the lock is released. Mutual exclusion does not depend on these
 -- fields, so the script continues if they cannot be written.
 
@@ -63,6 +65,10 @@ local function results_of(lock, group)
   -- Records the result that this client has sent, and sets BIT_UNRECORDED in the reply on failure.
   -- If the job has never started (the argument `unused`), keeps the previous result instead.
   function results.note_own()
+    if terms.step then
+      if terms.success then return keys.write(try, 'HDEL', 'failed') end
+      return lock.armed and keys.write(try, 'HSET', 'failed', lock.last)
+    end
     if terms.unused then
       events_of(lock).count_unused_grant()
       return grants_of(lock).count_unused_grant()
