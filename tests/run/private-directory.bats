@@ -86,7 +86,7 @@ on_own_host() {
 # and /tmp. $as_nobody runs a command as another user.
 as_user_on_own_host() {
     export as_nobody='setpriv --reuid 65534 --regid 65534 --clear-groups'
-    unshare -m $as_nobody true || skip 'only root can change its user'
+    unshare -m setpriv --reuid 65534 true || skip 'only root can change its user'
     write_scene
     cp "$VLOCK_BIN" copy
     observe unshare -m sh -ec 'mount -t tmpfs -o mode=1777 tmpfs /mnt; install -m 755 copy scene /mnt; cd /mnt

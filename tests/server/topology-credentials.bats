@@ -96,10 +96,10 @@ loses_lock_to_certificate() {
     store=(-u "redis+sentinel://:$RIG_PASSWORD@$reversed/$SERVICE" --min-replicas 2
         --sentinel-user default --sentinel-password-file secret)
     gives 0 "${store[@]}" run -w 10m "$K" -- sh -c 'cd / && env && "$0" owned "$VLOCK_NAME"' "$VLOCK_BIN"
-    for line in "URL=valkey+sentinel://:$RIG_PASSWORD@$sorted/$SERVICE" MIN_REPLICAS=2 \
-        SENTINEL_USER=default "SENTINEL_PASSWORD_FILE=$(pwd -P)/secret"; do
+    for line in "URL=valkey+sentinel://:$RIG_PASSWORD@$sorted/$SERVICE" MIN_REPLICAS=2; do
         grep -qxF "VLOCK_$line" <<<"$output"
     done
+    grep -q '^VLOCK_OUTER_LOGIN=.*,sentinel-user=default,sentinel-password-file=' <<<"$output"
 
     background sleep 300
     process=$!
