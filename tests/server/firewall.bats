@@ -61,6 +61,24 @@ holders_release() {
     prints ''
 }
 
+# The holder's next renewal is due in 20 minutes, so only the probes can show that its connection is dead.
+holder_reconnects() {
+    "$VLOCK_BIN" run -t 1h job -- sh -c 'touch began; until [ -e end ]; do sleep 0.05; done' &
+    local holder=$!
+    until_true 30 test -e began
+    until_true 30 have_tcp_keepalive
+    blackhole_connections
+    awk '{ print $3 " " }' open >dropped
+    until_true 20 eval 'connections | grep -qvFf dropped'
+    touch end
+    wait "$holder"
+}
+
+@test "a holder connects again within seconds if the server's host no longer answers its probes" {
+    [ "${VLOCK_TEST_STORE-}" != quorum ] || skip 'a quorum reclaims nothing, and connects for its next request'
+    in_network_namespace holder_reconnects
+}
+
 @test "a run, a keeper and a session release their locks after a firewall has dropped their connections" {
     in_network_namespace holders_release
 }
