@@ -12,6 +12,7 @@
 #     rig on PORT WORD... | each WORD... | synced [KEY]
 #     rig kill PORT... | freeze PORT... | revive PORT... | detach PORT... | cut | heal
 #     rig failover planned|kill|freeze [KEY] | replace PORT | promote PORT | patience MS
+#     rig lag SECONDS PORT... | add-silence MS    with --relay
 #     rig begin-move KEY | unmoved KEY | move-key KEY | end-move KEY | move KEY | name-on PORT STEM
 #     rig restart PORT... | cut-off PORT... | join PORT... | set-clock PORT S | having KEY    of a quorum
 #
@@ -19,7 +20,7 @@
 # every running member, and give the reply of most.
 # shellcheck shell=bash
 
-# start_rig TOPOLOGY [--tls] [--password] [--shards N] [--replicas N] [--program SERVER] [--conf LINE]
+# start_rig TOPOLOGY [--tls] [--password] [--shards N] [--replicas N] [--relay] [--program SERVER] [--conf LINE]
 # Exports RIG (its folder, with PORT/log for each node), RIG_URL (without a login), RIG_CACERT,
 # RIG_PASSWORD and SENTINEL_PASSWORD (empty without the option), and SERVICE. PORT, SOCK and SERVER_PID
 # are those of the first primary. A store such as cluster-newest-redis has the servers of

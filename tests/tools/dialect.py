@@ -32,6 +32,11 @@ DIALECTS = {
                    "commands": ["CLIENT", "SELECT"]},
     "no-hello": {"commands": ["HELLO"]},
     "redict": {"info": "redict_version:7.3.6"},
+    "no-info": {"commands": ["INFO"]},
+    "no-wait": {"commands": ["WAIT"]},
+    # The lines about replicas in INFO. In those of Kvrocks, `lag` counts writes.
+    "kvrocks-replicas": {"replica_line": "offset=%1,lag=100"},
+    "dragonfly-replicas": {"replica_line": "state=online,lag=0"},
     "no-uptime": {"no_uptime": True},
     # A server whose INFO always shows zeros for run_id and uptime.
     "zeros": {"zeros": True},
@@ -58,6 +63,7 @@ local function try(command, ...)
   if type(reply) == 'table' and reply.err then return {err = (dragonfly and '-' or '') .. reply.err} end
   if no_run_id and name == 'INFO' then return (string.gsub(reply, 'run_id:%x+', '')) end
   if no_uptime and name == 'INFO' then return (string.gsub(reply, 'uptime_in_seconds:%d+', '')) end
+  if replica_line and name == 'INFO' then return (string.gsub(reply, REPLICA_LINE, replica_line)) end
   if zeros and name == 'INFO' then return 'run_id:0000000000000 uptime_in_seconds:0' end
   if dragonfly and name == 'TIME' then return {tonumber(reply[1]), reply[2] - reply[2] % 1000} end
   if dragonfly and (name == 'ZRANGE' and select(4, ...) or name == 'ZPOPMIN') then
@@ -98,6 +104,8 @@ local fine = pcall(script)
 return {'to be replayed', sha, literal({keys = KEYS, arguments = ARGV, calls = calls, fine = fine}), false}
 """
 
+REPLICA_LINE = "state=online,offset=(%d+),lag=%d+"  # a pattern of Lua
+
 DIR, DIALECT, PORT = sys.argv[1], DIALECTS[sys.argv[2]], int(sys.argv[3])
 WRAPPED_SHA_BY_SHA = {}  # maps the hash of a client's script to the hash of its wrapped form on the server
 SCRIPT_BY_SHA = {}  # the original text of each client script
@@ -115,6 +123,10 @@ def wrap_script(text):
     traits = ", ".join(str(DIALECT.get(name, False)).lower() for name in names)
     sha = hashlib.sha1(text).hexdigest()
     wrapped_script = first + f"\nlocal sha, refused, {', '.join(names)} = '{sha}', {{{refused}}}, {traits}".encode()
+    if "replica_line" in DIALECT:
+        wrapped_script += f"\nlocal REPLICA_LINE, replica_line = '{REPLICA_LINE}', '{DIALECT['replica_line']}'".encode()
+    else:
+        wrapped_script += b"\nlocal REPLICA_LINE, replica_line"
     wrapped_script += SCRIPT_PROLOGUE.encode() + rest + SCRIPT_EPILOGUE.encode()
     SCRIPT_BY_SHA[sha.encode()] = text
     WRAPPED_SHA_BY_SHA[sha.encode()] = hashlib.sha1(wrapped_script).hexdigest().encode()
@@ -126,6 +138,9 @@ def translate_command(words, database):
     if name == "INFO" and "info" in DIALECT:
         script = f"return '{DIALECT['info']}\\r\\n' .. redis.call('INFO', unpack(ARGV))"
         return [b"EVAL", script.encode(), b"0", *words[1:]]
+    if name == "INFO" and "replica_line" in DIALECT:
+        script = "return (string.gsub(redis.call('INFO', unpack(ARGV, 3)), ARGV[1], ARGV[2]))"
+        return [b"EVAL", script.encode(), b"0", REPLICA_LINE.encode(), DIALECT["replica_line"].encode(), *words[1:]]
     if name in DIALECT.get("commands", ()):
         return [b"SELECT", b"-1"] if name == "SELECT" else [words[0] + b"?"]
     if name == "EVAL" and DIALECT.get("dragonfly") and words[1].startswith(b"#!"):

@@ -6,6 +6,7 @@ delivers all data that was sent before a close."""
 import asyncio
 import collections
 import random
+import re
 import socket
 import threading
 
@@ -86,11 +87,13 @@ class Network:
         self.connect_tasks.add(task)  # asyncio keeps only weak references to tasks
         task.add_done_callback(self.connect_tasks.discard)
 
-    async def _connect_to_server(self, client, port):
+    def _new_endpoints(self):
         latency = self.rand.choice([0, 1, 1]) * self.rand.uniform(0, MAX_LATENCY)
         jitter = self.rand.uniform(0, MAX_JITTER)
-        client_side, server_side = (DelayedEndpoint(lambda: latency / 2 + self.rand.uniform(0, jitter))
-                                    for _ in range(2))
+        return [DelayedEndpoint(lambda: latency / 2 + self.rand.uniform(0, jitter)) for _ in range(2)]
+
+    async def _connect_to_server(self, client, port):
+        client_side, server_side = self._new_endpoints()
         client_side.peer, server_side.peer = server_side, client_side
         try:
             await self.loop.create_connection(lambda: server_side, self.BACKEND_HOST, port)
@@ -98,3 +101,38 @@ class Network:
             client.close()  # the server is down: accept and then close, as a tunnel does
         else:
             await self.loop.connect_accepted_socket(lambda: client_side, client)
+
+
+class RelayedEndpoint(DelayedEndpoint):
+    """One side of a connection through a Relay. `replica` is the port of the replica at this side, if it is one."""
+
+    def __init__(self, relay):
+        super().__init__(lambda: relay.lags.get(self.replica, 0))
+        self.relay, self.replica = relay, None
+
+    def data_received(self, data):
+        if greeting := re.search(rb"listening-port\r\n\$\d+\r\n(\d+)\r\n", data):
+            self.replica = int(greeting[1])
+        super().data_received(re.sub(rb"(last-ok-ping-reply\r\n)\$\d+\r\n(\d+)", self.age, data))
+
+    def age(self, field):
+        ms = int(field[2])
+        text = b"%d" % (ms + self.relay.added_silence_ms if ms > 3000 else ms)
+        return b"%s$%d\r\n%s" % (field[1], len(text), text)
+
+    def connection_lost(self, _):
+        if self.peer.replica:  # what a primary has not got to its replica dies with it
+            self.peer.in_flight.clear()
+        super().connection_lost(_)
+
+
+class Relay(Network):
+    """A Network without latency. `lags` has the seconds by which the replica with a port gets its primary's writes
+    late. `added_silence_ms` is added where a Sentinel reports a server as silent, which saves waiting that long."""
+
+    def __init__(self):
+        super().__init__(seed=0)
+        self.lags, self.added_silence_ms = {}, 0
+
+    def _new_endpoints(self):
+        return RelayedEndpoint(self), RelayedEndpoint(self)

@@ -2,7 +2,7 @@
 """Topologies of real servers on loopback, for the suites, the soak and the benchmarks.
 
     rig.py DIR replicated|sentinel|cluster|quorum [--tls] [--password] [--shards N] [--replicas N]
-           [--members N] [--durable] [--program SERVER] [--conf LINE]...
+           [--members N] [--durable] [--relay] [--program SERVER] [--conf LINE]...
 
 As a program it starts the servers, writes shell variables to DIR/env, and serves requests from
 lib/topologies.bash. A request names a public method of the topology. A node is named by its port.
@@ -339,6 +339,14 @@ class Replicated:
         """Cuts a replica off from its primary until heal(). It still answers, and may be promoted."""
         for node in map(self._node, ports):
             node.send_pipeline(("CONFIG", "SET", "masteruser", "nobody"), ("CLIENT", "KILL", "TYPE", "master"))
+
+    def lag(self, seconds, *ports):
+        """With --relay: these replicas get each write so much later."""
+        self.network.lags.update({self._node(port).port: float(seconds) for port in ports})
+
+    def add_silence(self, ms):
+        """With --relay: a server that the Sentinels do not hear seems to have been silent for so much longer."""
+        self.network.added_silence_ms = int(ms)
 
     def patience(self, ms):
         """Sets the timeout after which an unresponsive primary is replaced. Does nothing without automatic failover."""
@@ -770,7 +778,11 @@ def main():
     parser.add_argument("--durable", action="store_true")
     parser.add_argument("--program")
     parser.add_argument("--conf", action="append")
+    parser.add_argument("--relay", action="store_true")
     options = vars(parser.parse_args())
+    if options.pop("relay", False):
+        import distance  # only here, because asyncio is slow to load
+        options["network"] = distance.Relay()
     rig = TOPOLOGIES[options.pop("topology")](**options)
     # Avoid 127.0.0.1: a vlock of another test may still connect to this port there, if its proxy used it before.
     listener = socket.create_server(("127.0.0.2", 0))
