@@ -84,3 +84,61 @@ info_has() { [[ $(rig on "$1" info replication) == *"$2"* ]]; }
     found acl ok
     not found acl warn
 }
+
+@test "one server: doctor says whether locks wait for its replica" {
+    fit replicated --replicas 1
+    examine
+    fits '' 0
+    found replicas ok '1, and locks wait for those that are in sync'
+    start_dialect kvrocks-replicas
+    examine -u "$DIALECT_URL"
+    found replicas ok 'locks wait for those that are in sync'
+    for row in "dragonfly-replicas|replicas warn|replicas' offsets, so locks wait for no replica" \
+        'enterprise|replicas warn|no script can read INFO replication, so locks wait for no replica' \
+        'no-info|replicas skip|locks do not wait for them' 'no-wait|server warn|a failover can lose a lock'; do
+        IFS='|' read -r dialect finding text <<<"$row"
+        start_dialect "$dialect"
+        examine -u "$DIALECT_URL"
+        found "${finding% *}" "${finding#* }" "$text"
+        not found replicas ok
+    done
+    rig each acl setuser ci on '>pw' '~*' '&*' +@all -@dangerous
+    VLOCK_USER=ci VLOCK_PASSWORD=pw examine
+    found acl warn 'waits for no replica'
+}
+
+@test "sentinel: doctor warns of unequal priorities, but not of a replica that is never promoted" {
+    fit sentinel
+    replica=$(rig replicas | tail -1)
+    for port in $(rig sentinels); do rig on "$port" sentinel debug info-period 200; done
+    rig on "$replica" config set replica-priority 10
+    until_true 60 eval 'examine && found replicas warn "different priorities"'
+    fits replicas 1
+    rig on "$replica" config set replica-priority 0
+    until_true 60 eval 'examine && not found replicas warn'
+}
+
+@test "sentinel: a backup that the Sentinels list is no missing replica" {
+    fit sentinel
+    rig on "$PORT" config set repl-diskless-sync yes repl-diskless-sync-delay 3600
+    background "$SERVER_KIND-cli" -p "$PORT" --rdb backup
+    for port in $(rig sentinels); do
+        rig on "$port" sentinel debug info-period 200
+        until_true 60 eval 'rig on "$port" sentinel replicas "$SERVICE" | grep -q ":0$"'
+    done
+    examine
+    fits '' 0
+    found replicas ok '2, and locks wait'
+}
+
+@test "doctor says that a user without PERSIST only lacks -t none" {
+    fit replicated --replicas 0 --conf 'user ci on >pw ~* &* +@all -persist'
+    rig each config set min-replicas-to-write 0
+    export VLOCK_USER=ci VLOCK_PASSWORD=pw
+    examine
+    fits acl 1
+    found acl warn '-t none is refused'
+    found lock ok
+    gives 0 run -w 10m "$K" -- true
+    gives 77 acquire -t none "$K"
+}

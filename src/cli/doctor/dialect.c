@@ -21,15 +21,17 @@ static const char probe[] =
     "local count = refusal('PUBSUB', 'SHARDNUMSUB', ARGV[2]) "
     "if count and count:find('non cluster mode') then"
     "  count = refusal('PUBSUB', 'NUMSUB', ARGV[2]) end "
-    "return (refusal('TIME') and 1 or 0) +"
+    "local replication = tostring(redis.pcall('INFO', 'replication')) "
+    "return (refusal('TIME') and 1 or 0) + (replication:find('connected_slaves:') and 0 or 128) +"
     "  (lacks('run_id:0*[^0%s]') and 2 or 0) +"
     "  ((lacks('run_id:%x') or lacks('uptime_in_seconds:%d')) and 64 or 0) +"
     "  (refusal('SPUBLISH', ARGV[2], 'x') and 4 or 0) + (count and 8 or 0) + (select and 16 or 0) +"
     "  (refusal('PEXPIRETIME', KEYS[1]) and 32 or 0)";
 
-/* Two more bits that the Lua script `probe` may return. EXPIRY_TIME: the server refuses
- * PEXPIRETIME, the fallback for TIME. START: INFO lacks the run id or the uptime. */
-enum { EXPIRY_TIME = 32, START = 64 };
+/* More bits that the Lua script `probe` may return. EXPIRY_TIME: the server refuses
+ * PEXPIRETIME, the fallback for TIME. START: INFO lacks the run id or the uptime. REPLICATION:
+ * INFO says nothing about replicas. */
+enum { EXPIRY_TIME = 32, START = 64, REPLICATION = 128 };
 
 static const struct cost {
     enum feature feature;
@@ -73,7 +75,7 @@ static void report_refused_features(struct doctor *d, unsigned refused) {
         refused &= ~(unsigned)FEATURE_TIME;
     }
     for (const struct cost *cost = costs; cost < costs + sizeof costs / sizeof *costs; cost++)
-        /* The check `acl` has already reported the features that the user's ACL denies.. */
+        /* The check `acl` has already reported the features that the user's ACL denies. */
         if (refused & cost->feature & ~d->lock_server.refused) {
             doctor_add_finding(d, CHECK_SERVER, cost->result, "%s", cost->found);
             doctor_advise(d, cost->reason, "%s", cost->result == RESULT_OK ? "" : ASK_PROVIDER);
@@ -92,6 +94,8 @@ void doctor_check_script_features(struct doctor *d) {
         return;
     }
     report_refused_features(d, refused);
+    if (refused & REPLICATION)
+        doctor_report_replicas_hidden_from_scripts(d);
     doctor_check_locks_survive_restart(d, !(refused & FEATURE_INFO), !(refused & START));
     /* A server that supports "#!lua" may refuse the script for another reason, for example as a
      * replica. */
