@@ -44,5 +44,6 @@ def measure(title, kind):
 
 
 print("| a run | default | min-replicas = 0 | ratio | round trips | with min-replicas = 0 |\n| --- |" + " --: |" * 5)
+measure("one server, two replicas", rig.Replicated)
 measure("a cluster, one replica for each shard", rig.Cluster)
 measure("three Sentinels, two replicas", rig.Sentinel)

@@ -9,7 +9,7 @@ TOPOLOGY=$(store_of_this_file)
 TOPOLOGY=${TOPOLOGY/local/sentinel}
 export BATS_TEST_NAME_PREFIX="$TOPOLOGY: "
 
-# try_fault FAULT: aims runs and scripts at the fault, and checks that no lock had two jobs at once.
+# try_fault FAULT [KIND]: aims runs and scripts at the fault, and checks that no lock had two jobs at once.
 try_fault() {
     local namespaces=(unshare -rnpf --kill-child --mount-proc) server=${VLOCK_TEST_SERVER:-valkey}-server
     "${namespaces[@]}" nft add table ip t || skip 'this needs namespaces, and nft'
@@ -18,7 +18,7 @@ try_fault() {
         [ -x "$server" ] || skip 'there is no such server here'
     fi
     find_python
-    output=$("${namespaces[@]}" "$PYTHON" "$TESTS/tools/failovers.py" "$VLOCK_BIN" "${TOPOLOGY%%-*}" "$1" 4 "$server" 3>&-)
+    output=$("${namespaces[@]}" "$PYTHON" "$TESTS/tools/failovers.py" "$VLOCK_BIN" "${2:-${TOPOLOGY%%-*}}" "$1" 4 "$server" 3>&-)
     echo "$output"
     [[ $output == 'runs: 0 of 6, scripts: 0 of '* ]]
 }
@@ -46,6 +46,24 @@ stopped_no_job() { [[ $output == *'stopped: 0' ]]; }
 
 @test "in a partition, the jobs at the old primary are stopped before those at the new one start" {
     try_fault partition
+}
+
+@test "a primary that dies while its replicas lag by 1.5 s gives no second holder, and stops no job" {
+    try_fault lag
+    stopped_no_job
+}
+
+@test "a partition gives no second holder if the URL lists only the Sentinel beside the old primary" {
+    [[ $TOPOLOGY == sentinel* ]] || skip 'there are no Sentinels'
+    try_fault partition listed
+}
+
+@test "a failover behind one address gives no second holder, and stops no job" {
+    [[ $TOPOLOGY == sentinel* ]] || skip 'the suite of the Sentinels has these servers'
+    for fault in cut lag; do
+        try_fault $fault plain
+        stopped_no_job
+    done
 }
 
 # bats test_tags=all

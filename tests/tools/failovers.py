@@ -1,16 +1,20 @@
 #!/usr/bin/env python3
-"""failovers.py VLOCK sentinel|cluster FAULT [LOCKS [SERVER]]: aims locks at a failover, and counts second holders.
+"""failovers.py VLOCK KIND FAULT [LOCKS [SERVER]]: aims locks at a failover, and counts second holders.
 
     unshare -rnpf --kill-child --mount-proc tests/tools/failovers.py build/release/vlock sentinel partition
 
 It needs those namespaces, ip, nft and flock. LOCKS runs (4) and as many scripts with `acquire` ask for a lock each,
 with default settings, while the fault begins. Two more runs hold theirs already. Then a rival asks for every lock.
-The witness is the kernel: each job takes a flock(2) on the file of its lock. FAULT is one of:
+The witness is the kernel: each job takes a flock(2) on the file of its lock.
+
+KIND is cluster, sentinel, listed (the first clients' URL lists only one of the three Sentinels), or plain (the URL
+names one address, which moves to the promoted replica). FAULT is one of:
 
     kill        the primary gets SIGKILL
     planned     SENTINEL FAILOVER or CLUSTER FAILOVER
     cut         the links to the replicas drop all packets, and then the primary dies
     reset       these links are closed, and then the primary dies. Only runs take part, as a script's lock is lost
+    lag         the replicas get each write 1.5 s late, and the primary dies when the first job has started
     partition   the primary, one Sentinel and the first clients are cut off from the others
     split       the same, but it lasts until the first clients have given up
 
@@ -22,6 +26,7 @@ import sys
 import tempfile
 import time
 
+import distance
 import rig
 
 VLOCK, KIND, FAULT = os.path.realpath(sys.argv[1]), sys.argv[2], sys.argv[3]
@@ -39,6 +44,8 @@ class OwnAddresses:
 
     def _new_node(self, password, *flags):
         node = super()._new_node(password, *flags)
+        if self.network:  # all connections come from the relay
+            return node
         self.node_count = getattr(self, "node_count", 0) + 1
         node.source = f"127.0.1.{self.node_count}"
         node.append_lines("conf", [f"bind {NEAR} {FAR}", f"bind-source-addr {node.source}", "protected-mode no",
@@ -52,6 +59,24 @@ class Sentinel(OwnAddresses, rig.Sentinel):
 
 class Cluster(OwnAddresses, rig.Cluster):
     pass
+
+
+class Plain(OwnAddresses, rig.Replicated):
+    """The address is a symbolic link to the primary's socket."""
+
+    def _start(self):
+        super()._start()
+        self.move_address()
+
+    def move_address(self):
+        os.symlink(f"{self.leader.dir}/sock", "address.new")
+        os.rename("address.new", "address")
+
+    def url(self):
+        return f"unix://{self.dir}/address"
+
+
+TOPOLOGIES = {"cluster": Cluster, "sentinel": Sentinel, "listed": Sentinel, "plain": Plain}
 
 
 def nft(command):
@@ -75,6 +100,8 @@ class Trial:
         self.replicas = topology.replicas("{a}")
         self.first, self.rivals = {}, {}
         self.environment = {"PATH": os.environ["PATH"], "HOME": os.getcwd(), "VLOCK_URL": topology.url()}
+        if KIND == "listed":
+            self.environment["VLOCK_URL"] = f"valkey+sentinel://{NEAR}:{topology.watchers[0]}/{rig.SERVICE}"
         if FAULT == "reset":  # the holders must reclaim their locks in this time, also on a busy machine
             self.environment["VLOCK_RESTART_GRACE"] = "4s"
         self.old.ask("SET", "{a}", "1")
@@ -101,12 +128,17 @@ class Trial:
         rig.wait_until(lambda: all(self.old.ask("EXISTS", name) for name in self.first), "the primary has all locks")
 
     def start_rivals(self):
-        far = ["-u", self.topology.url().replace(NEAR, FAR), "--map-address", f"{NEAR}={FAR}"]
+        far = ["-u", self.topology.url()]
+        if KIND != "plain" and FAULT != "lag":
+            far = ["-u", self.topology.url().replace(NEAR, FAR), "--map-address", f"{NEAR}={FAR}"]
         for name in self.first:
             self.rivals[name] = self.start(name + ".rival.err", VLOCK, "run", *far, "-w", "10m", name, "--",
                                            "sh", "job", name, "rival")
 
     def await_promotion(self):
+        if KIND == "plain":
+            self.topology.promote(self.replicas[0])
+            self.topology.move_address()
         self.topology.patience(rig.SHORT_TIMEOUT_MS)
         rig.wait_until(self.new_primary, "a replica is promoted")
         for node in self.topology.servers + self.topology.watchers:
@@ -134,7 +166,7 @@ class Trial:
         self.kill_primary()
 
     def planned(self):
-        if KIND == "sentinel":
+        if KIND != "cluster":
             rig.wait_until(lambda: self.topology.watchers[0].ask("SENTINEL", "FAILOVER", rig.SERVICE), "it begins")
             rig.wait_until(self.new_primary, "a replica is promoted")
         for number in range(LOCKS):
@@ -142,7 +174,7 @@ class Trial:
             if KIND == "cluster" and number == LOCKS // 2:
                 self.replicas[0].ask("CLUSTER", "FAILOVER")
             time.sleep(0.2 / LOCKS)
-        if KIND == "sentinel" or not self.new_primary():
+        if KIND != "cluster" or not self.new_primary():
             self.topology.replace(self.old)
         self.start_rivals()
 
@@ -155,6 +187,13 @@ class Trial:
         self.topology.detach(*self.replicas)
         self.aim_all_at_old_primary()
         rig.wait_until(lambda: all(os.path.exists(name + ".first") for name in self.first), "the jobs run")
+        self.kill_primary()
+
+    def lag(self):
+        self.topology.lag(1.5, *self.replicas)
+        self.aim_all_at_old_primary()
+        rig.wait_until(lambda: any(os.path.exists(name + ".first") for name in self.first if "before" not in name),
+                       "a job has started")
         self.kill_primary()
 
     def partition(self):
@@ -207,7 +246,7 @@ def main():
         os.chdir(folder)
         with open("job", "w") as job:
             job.write(JOB)
-        topology = (Cluster if KIND == "cluster" else Sentinel)(folder, program=SERVER)
+        topology = TOPOLOGIES[KIND](folder, program=SERVER, network=distance.Relay() if FAULT == "lag" else None)
         try:
             trial = Trial(topology)
             trial.run()

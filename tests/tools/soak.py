@@ -20,7 +20,21 @@ from soak_record import Record, describe, load, merged, now, save
 
 # The file is written before each reply, which is enough for a process that is killed.
 DURABLE = ["appendonly yes", "appendfsync no"]
+
+
+class ServerWithReplica(rig.Quorum):
+    """The replica is only a backup. It is among the watchers, which the faults of a server leave alone."""
+
+    def _start(self):
+        super()._start()
+        self.watchers = [self._new_node(rig.PASSWORD)]
+        self.watchers[0].append_lines("conf", ['save ""', f"replicaof 127.0.0.1 {self.servers[0]}"])
+        self.revive(*self.watchers)
+        rig.wait_until(lambda: "state=online" in self.servers[0].ask("INFO", "replication"), "the replica is connected")
+
+
 TOPOLOGIES = {"server": (rig.Quorum, {"members": 1, "conf": DURABLE}, soak_faults.ServerFaults),
+              "replica": (ServerWithReplica, {"members": 1, "conf": DURABLE}, soak_faults.ServerFaults),
               "cluster": (rig.Cluster, {}, soak_faults.ClusterFaults),
               "sentinel": (rig.Sentinel, {}, soak_faults.SentinelFaults),
               "quorum": (rig.Quorum, {"members": 5, "conf": DURABLE}, soak_faults.QuorumFaults),
@@ -53,6 +67,8 @@ def make_crowds(kind, topology, faults, directory):
         server = crowd("server")
         server.url = "redis://" + topology.url().partition("://")[2]
         return [server, crowd("local", "-u", f"local:{directory}/locks", features=FEATURES - {"login"})]
+    if kind == "replica":
+        return [crowd("replica", trips=2)]
     if kind.startswith("quorum"):
         return [crowd("quorum", features=set(), trips=3)]
     return [crowd("sure", f"--min-replicas={topology.replica_count}", sure=True, trips=3),
