@@ -79,7 +79,7 @@ serve() {
     fits persistence 1
 }
 
-@test "role, replicas: a replica is refused, and its primary is warned of" {
+@test "role, replicas: a replica is refused, and its primary is warned of if locks do not wait for it" {
     serve
     primary=$PORT
     start_server valkey --replicaof 127.0.0.1 "$primary"
@@ -88,6 +88,8 @@ serve() {
     [ "$status" -eq 77 ]
     found role fail "valkey://127.0.0.1:$primary"
     examine
+    fits '' 0
+    examine --min-replicas 0
     fits replicas 1
 }
 
