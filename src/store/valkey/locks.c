@@ -75,8 +75,8 @@ void valkey_lock_free(struct store_lock *base) {
     table_remove(&valkey_of(lock)->by_key, &lock->by_key);
     valkey_node_remove_lock(lock);
     valkey_forget_pause(lock);
-    free(lock->deferred.pause);
-    lock->deferred.pause = NULL;
+    free(lock->deferred.holder);
+    lock->deferred.holder = NULL;
     free(lock->own.unless);
     lock->own.unless = NULL;
     lock->freed = true;

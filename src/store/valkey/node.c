@@ -58,7 +58,7 @@ void valkey_node_free(struct node *node) {
     for (struct valkey_lock *lock = node->locks, *next; lock; lock = next) {
         next = lock->next;
         valkey_forget_pause(lock);
-        free(lock->deferred.pause);
+        free(lock->deferred.holder);
         free(lock->own.unless);
         free(lock);
     }
