@@ -18,6 +18,7 @@ struct command_env {
     const char *lent_slots;       /* if not empty, the value for VLOCK_SLOT */
     bool is_unheld;               /* --overlap: the lock was released before the command started */
     unsigned traits;              /* bits of enum run_trait, which are added to those of `run` */
+    const char *digest;           /* tells a nested run which options this one has; may be empty */
     bool may_release_early;       /* with `run`: see struct step */
 };
 
