@@ -5,7 +5,7 @@ load ../lib/helpers
 
 setup_file() { start_store local; }
 
-NO_STORE=('no store is set' "add '-u local:'" "write 'url = valkey://HOST' into /etc/vlock/vlock.conf")
+NO_STORE=('no store is set' "this user alone, add '-u local:'" "write 'url = valkey://HOST' into /etc/vlock/vlock.conf")
 
 # with_system_file LINE...: lets `vlock` and `gives` see these lines as /etc/vlock/vlock.conf, and no VLOCK_URL.
 with_system_file() {
@@ -34,6 +34,21 @@ with_system_file() {
     [ ! -e ran ]
     gives 0 run -u local: "$K-$$" -- true
     [ -z "$stderr" ]
+}
+
+@test "the advised directory keeps two users apart" {
+    unshare -m true 2>/dev/null || skip 'only root can stand in for /var/lib'
+    unset VLOCK_URL
+    gives 78 locked "$K"
+    [[ $stderr =~ \'url\ =\ (local:[^\']*)\'.*sudo\ (install.*) ]]
+    # shellcheck disable=SC2016 # of the shell inside
+    observe env "VLOCK_URL=${BASH_REMATCH[1]}" unshare -m sh -ec "mount -t tmpfs -o mode=755 none /var/lib
+        ${BASH_REMATCH[2]/GROUP/4242}"'
+        cd /
+        as() { id=$1 && shift && HOME=/ setpriv --reuid=$id --regid=$id --groups=4242 "$VLOCK_BIN" "$@"; }
+        as 4243 acquire -t 1h "$K" >/dev/null
+        as 4244 run -n "$K" -- true'
+    [ "$status" -eq 75 ]
 }
 
 @test "without a store, a script that locks itself ends with 78" {
