@@ -72,6 +72,13 @@ void watchdog_update(const struct supervised *s);
  * being stopped already, this can only bring the SIGKILL forward. */
 void stop_tree(struct supervised *s, int64_t kill_at_ms);
 
+/* Like stop_tree(), but first selects what `vlock stop` or --max-runtime concerns. */
+void stop_job(struct supervised *s, int64_t kill_at_ms);
+
+/* Ends STAGE_STOPPING, so that what is left gets a stop of its own. A lost lock keeps its deadline.
+ */
+void stop_end(struct supervised *s);
+
 /* Sends SIGKILL if that is due. */
 void stop_advance(struct supervised *s);
 

@@ -76,7 +76,7 @@ void loss_apply(struct supervised *s, const struct messages *messages, int64_t k
     else if (!warn && !is_orderly)
         background_interrupt(&s->background, ENDING_LATE_STOP, CLOCK_NEVER);
     if (!warn)
-        stop_tree(s, kill_at_ms); /* before the warning, which may take long */
+        stop_job(s, kill_at_ms); /* before the warning, which may take long */
     watchdog_update(s);
     if (!is_new && set_count_names(s->locks) == 1) /* report once for all slots of one lock */
         return;

@@ -33,6 +33,7 @@ static void stop_for_release(struct supervised *s) {
     stop = step_stop_decide(s->options, find_prior_signal(s), step_count_outer_runs());
     if (clock_now_ms() < clock_after(s->asked_ms, stop.signal_after_ms))
         return;
+    relay_prepare_release(&s->relay);
     error_set(&s->loss.why, LOST, EXIT_NOT_OWNED, "its script is giving it up");
     loss_apply(s, s->messages,
                clock_earlier(clock_after(clock_now_ms(), stop.kill_after_ms),

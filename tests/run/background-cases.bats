@@ -147,6 +147,80 @@ print(os.getpid(), file=open("server.pid", "w"), flush=True); time.sleep(1000)' 
     [ -e finished ]
 }
 
+@test "a script that outlives its stop is killed with its next tool, even if that is in another session" {
+    write_tool
+    echo 'trap "sleep 0.1; setsid -w sh tool >log 2>&1" TERM; : >began; while :; do sleep 0.05; done' >script
+    supervised "$VLOCK_BIN" run -t 10m --kill-after 3s "$K" -- sh -c 'sh script; :'
+    until_true 30 test -e began
+    gives 0 stop --yes "$K"
+    ends 79 "$MAIN"
+    has err 'still running'
+    [ ! -s tool.pid ] || is_no_more "$(<tool.pid)"
+}
+
+@test "a stop after a cancel also ends the work under su that the cancel has spared" {
+    need_su
+    write_tool
+    echo 'trap ": >cleaning" TERM; : >began; while :; do sleep 0.05; done' >worker
+    supervised "$VLOCK_BIN" run -v -t 10m --kill-after 1s "$K" -- sh -c '$0 "sh tool &"; sh worker; :' "$SU"
+    until_true 30 test -e began -a -s tool.pid
+    sleep 0.1 # a younger process may count as a rollback
+    kill "$MAIN"
+    until_true 30 test -e cleaning
+    gives 0 stop --yes "$K"
+    ends 79 "$MAIN"
+    is_no_more "$(<tool.pid)"
+}
+
+@test "what a reload has started is no rollback, so a later crash stops it" {
+    write_tool
+    supervised "$VLOCK_BIN" run "$K" -- sh -c 'trap "sleep 0.1; nohup sh tool >log 2>&1 &" HUP
+        echo $$ >job.pid; while :; do sleep 0.05; done'
+    until_true 30 test -s job.pid
+    kill -HUP "$MAIN"
+    until_true 30 test -s tool.pid
+    kill -KILL "$(<job.pid)"
+    ends 137 "$MAIN"
+    is_no_more "$(<tool.pid)"
+}
+
+@test "KILL to the process group in the wait is no success" {
+    write_tool
+    for _ in 1 2 3; do
+        supervised setsid "$VLOCK_BIN" run -v --once 1d "$K" -- sh -c 'sh tool &'
+        until_true 30 has err 'the command exited: waiting for'
+        kill -KILL -- "-$MAIN"
+        ends 137 "$MAIN"
+        gives 1 run -q --once 1d "$K" -- false
+    done
+}
+
+@test "KILL to vlock ends the wait for a rollback, also after vlock has killed the job's other processes" {
+    write_tool
+    supervised "$VLOCK_BIN" run -t 10m --kill-after 1ms "$K" -- sh -c '(trap "" TERM; : >began; sleep 1000) &
+        trap "sleep 0.1; nohup sh tool >log 2>&1 & until [ -s tool.pid ]; do sleep 0.02; done; exit 1" TERM
+        : >trapped; wait'
+    until_true 30 test -e began -a -e trapped
+    kill "$MAIN"
+    until_true 30 has err 'still running'
+    kill -KILL "$MAIN"
+    ends 137 "$MAIN"
+    gives 0 run -q "$K" -- true
+    is_no_more "$(<tool.pid)"
+}
+
+@test "a release waits for a cleanup that ignores further signals, but not for a helper that ignores the first" {
+    echo 'trap "trap \"\" TERM; : >cleaning; sleep 3; : >cleaned; exit" TERM; : >began; while :; do sleep 0.05; done' >worker
+    "$VLOCK_BIN" acquire -t 12s --token-file token "$K"
+    SHELL=/bin/sh supervised "$VLOCK_BIN" run --token-file token "$K" -c '(trap "" TERM; : >deaf; sleep 1000) &
+        trap "until [ -e cleaning ]; do sleep 0.02; done; exit 1" TERM; sh worker & : >trapped; wait'
+    until_true 30 test -e began -a -e deaf -a -e trapped
+    gives 0 release -q --token-file token "$K"
+    [ -e cleaned ]
+    ends 79 "$MAIN"
+    nothing_lives
+}
+
 @test "--stop-children gives a filter a second" {
     began=${EPOCHREALTIME/./}
     gives 0 run --stop-children -q "$K" -- bash -c 'echo data > >(echo $BASHPID >filter.pid; exec sleep 1000)
