@@ -74,3 +74,14 @@ start_unkillable_command() {
     ends 124 "$main"
     is_free "$K"
 }
+
+# bats test_tags=slow,long
+@test "after --max-runtime, a rollback's process that vlock cannot kill does not keep the run for good" {
+    install_setuid_program
+    # shellcheck disable=SC2016 # an inner shell expands the quoted code
+    background "${nobody[@]}" "$VLOCK_BIN" run -t 1h --max-runtime 3s --kill-after 3s "$K" -- sh -c '
+        trap "sleep 0.1; ./rooted --reuid 0 sh -c \"echo \\\$\\\$; exec sleep 600\" & until [ -s out ]; do sleep 0.02; done; exit" TERM
+        while :; do sleep 0.05; done'
+    ends 124 $!
+    [ ! -s out ] || kill -KILL "$(<out)"
+}
