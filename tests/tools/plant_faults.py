@@ -52,7 +52,7 @@ SUITES = [
     (r"proc/|supervise/|cli/run/|cmd_run",
      "background cancel daemons wait-children step-release one-result reenter run supervise-tree supervise-lost"),
     (r"wire/", "protocol logins slow-names tls"),
-    (r"store/local/", "local-reboot local-serial local-machines local-space hosts contract pause unless-done"),
+    (r"store/local/", "local-reboot local-stamps local-serial local-machines local-space hosts contract pause"),
     (r"store/quorum/|(register|member|copy)\.lua", "quorum-rules contract@quorum quorum repair"),
     (r"store/valkey/(barrier|replica|sentinel)", "stalled-replicas replicas demoted-primary sentinel"),
     (r"store/valkey/", "contract@valkey serial-lifetime stalled-replicas troubled-hosts refusing-nodes "
