@@ -304,6 +304,9 @@ def disturb(cell: Cell, ttl_s: int, link: threading.Event) -> None:
     if cell.event == 'outage at the end':
         time.sleep(ttl_s + 1 if cell.tolerates_loss else ttl_s / 2)
         end_command(cell)
+    if (cell.event, cell.outer) == ('stop', 'keeper step') and 'lasting overlap' in allowed_faults(cell):
+        time.sleep(1.5 * ttl_s)  # Nothing may stop this work, and the keeper holds the stop until the deploy ends.
+        return
     expect('the rival, or the end of the work', lambda: read('overlap') or not is_working())
 
 
