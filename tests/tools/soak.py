@@ -72,7 +72,7 @@ def make_crowds(kind, topology, faults, directory):
     if kind.startswith("quorum"):
         return [crowd("quorum", features=set(), trips=3)]
     return [crowd("sure", f"--min-replicas={topology.replica_count}", sure=True, trips=3),
-            crowd("plain", mixed="older" in programs, trips=4)]
+            crowd("plain", trips=4)]
 
 
 def marked():
