@@ -46,6 +46,7 @@ SUITES = [
      "token-rules empty-token carriers nested-logins step-release private-directory step-outages tokens background"),
     (r"cli/context/", "no-store token-rules empty-token mistakes keeper-stop tokens"),
     (r"conf/(option|conflicts)|cli/acquire/", "mistakes token-rules no-store pairs input"),
+    (r"conf/(login|connect)", "nested-logins nested-own-login topology-settings logins stalled-replicas slow-names"),
     (r"conf/", "nested-logins nested-own-login no-store topology-settings logins config map"),
     (r"session/", "session-steps wait-free wait-free@valkey session-grace session session-faults stalled-replicas"),
     (r"keeper/", "keeper-stop keepalive slow-names"),
@@ -56,7 +57,7 @@ SUITES = [
     (r"store/quorum/|(register|member|copy)\.lua", "quorum-rules contract@quorum quorum repair"),
     (r"store/valkey/(barrier|replica|sentinel)", "stalled-replicas replicas demoted-primary sentinel"),
     (r"store/valkey/", "contract@valkey serial-lifetime stalled-replicas troubled-hosts refusing-nodes "
-                       "endless-hand-off reclaim history@valkey"),
+                       "endless-hand-off sentinel-grace reclaim history@valkey"),
     (r"", "contract contract@valkey progress why-not notes run"),
 ]
 
