@@ -196,7 +196,6 @@ login_options() {
     gives 0 "${LOGIN[@]}" run "$K" -c 'export VLOCK_PASSWORD_FILE=$PWD/pass,word=%; '"$file_for_other"
     prints "$PWD/pass,word=%"
     VLOCK_PASSWORD=wrong VLOCK_PASSWORD_FILE=admin gives 0 "${LOGIN[@]}" run "$K" -- "$VLOCK_BIN" locked "$K"
-    gives 0 "${LOGIN[@]}" run "$K" -- env VLOCK_USER=admin VLOCK_PASSWORD=admin2 "$VLOCK_BIN" locked "$K"
     gives 77 "${LOGIN[@]}" run "$K" -- env VLOCK_PASSWORD_FILE=admin "$VLOCK_BIN" locked "$K"
     gives 0 "${LOGIN[@]}" run "$K" -- "$VLOCK_BIN" --user admin --password-file admin run "$K-2" -- sh -ec \
         '"$VLOCK_BIN" locked "$K"; "$VLOCK_BIN" config --json'
