@@ -184,6 +184,19 @@ print(os.getpid(), file=open("server.pid", "w"), flush=True); time.sleep(1000)' 
     is_no_more "$(<tool.pid)"
 }
 
+@test "a rollback's server lives if its trap for HUP ends by raising TERM" {
+    write_tool
+    supervised "$VLOCK_BIN" run -v "$K" -- sh -c 'trap "sleep 0.1; nohup sh tool >log 2>&1 &
+        until [ -s tool.pid ]; do sleep 0.02; done; sleep 0.1; kill \$\$" HUP; : >began; while :; do sleep 0.05; done'
+    until_true 30 test -e began
+    await_monitoring "$MAIN"
+    kill -HUP "$MAIN"
+    until_true 30 has err 'the command exited: waiting for'
+    kill -INT "$MAIN" 2>/dev/null || : # ends the wait
+    ends 143 "$MAIN"
+    not is_no_more "$(<tool.pid)"
+}
+
 @test "KILL to the process group in the wait is no success" {
     write_tool
     for _ in 1 2 3; do

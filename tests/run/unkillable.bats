@@ -85,3 +85,17 @@ start_unkillable_command() {
     ends 124 $!
     [ ! -s out ] || kill -KILL "$(<out)"
 }
+
+# bats test_tags=slow
+@test "after --max-runtime, the next tool of a script that goes on keeps the lock, too" {
+    install_setuid_program
+    echo 'trap : TERM; sleep 600 & wait; sleep 0.1; ./rooted --reuid 0 sh -c "echo \$\$; exec sleep 600"; :' >script
+    background "${nobody[@]}" "$VLOCK_BIN" run -t 1h --max-runtime 3s --kill-after 3s "$K" -- sh script
+    main=$!
+    has_warned_or_ended() { has err 'keeping the lock' || is_over "$main"; }
+    until_true 30 has_warned_or_ended
+    [ -s out ] || skip 'the machine took longer than --kill-after to start the tool'
+    has err 'keeping the lock until it has ended'
+    kill -KILL "$(<out)"
+    ends 124 "$main"
+}
