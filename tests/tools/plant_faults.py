@@ -41,7 +41,7 @@ SUITES = [
     (r"cmd_reacquire|grant_terms", "reacquire reacquire@valkey inherited-terms token-rules moving-slot"),
     (r"cmd_wait|free_wait|conf/plural", "wait-free wait-free@valkey session-grace wait-end mistakes wait-free@quorum"),
     (r"cmd_(pause|resume)|lock/pause", "pause wait-free pause-faults"),
-    (r"cmd_(stop|break|forget)|cli/operator/", "wait-free forget stop operator leftovers"),
+    (r"cmd_(stop|break|forget)|cli/operator/", "batch-names wait-free forget stop operator leftovers"),
     (r"cmd_(acquire|release)|token|inherit/",
      "token-rules empty-token carriers nested-logins step-release private-directory step-outages tokens background"),
     (r"cli/context/", "no-store token-rules empty-token mistakes keeper-stop tokens"),
