@@ -40,3 +40,12 @@ nested_run_logs_in_as() {
     nested_run_logs_in_as own "url = valkey://127.0.0.1:$PORT|user = own|password = of-own"
     nested_run_logs_in_as own "url = valkey://127.0.0.1:$PORT|user = own|password-file = $PWD/password"
 }
+
+# Only the sanitizers see the fault: a quorum's URL is the only kind that vlock parses into allocated memory.
+# bats test_tags=asan
+@test "a nested vlock frees the passwords of a quorum after it has compared the files" {
+    start_quorum --password
+    for home in . other; do write $home/.config/vlock/vlock.conf "url = ${RIG_URL//:\/\//://:$RIG_PASSWORD@}"; done
+    gives 0 run -w 10m "$K" -- env HOME="$PWD/other" "$VLOCK_BIN" locked "$K"
+    stop_rig
+}
