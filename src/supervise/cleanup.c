@@ -284,7 +284,7 @@ void cleanup_after_guard_killed(const struct cleanup *cleanup, const struct guar
     struct messages of_lost = *cleanup->messages;
     const struct lock *lost = NULL;
     int64_t hold_until = state->hold_until;
-    bool is_command_gone = state->spares_rest;
+    bool is_command_gone = state->leaves_processes;
     struct error why;
 
     set_run_result(&cleanup->job->result, state);

@@ -163,7 +163,7 @@ static enum outcome check_old_file(struct tokenfile_tempfile *tempfile, int fd,
 
     if (!*there.token)
         return outcome;
-    if (tempfile->spares_token)
+    if (tempfile->keeps_existing_token)
         return outcome != DONE || there.bare
                    ? HELD
                    : error_set(why, FAILED, EXIT_DATA, TOKENFILE_HAS_OLD_TOKEN);

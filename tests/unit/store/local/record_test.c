@@ -230,7 +230,7 @@ static void test_forged_lengths(void) {
             continue;
         believed++;
         record_was_released_by_other(&record, id);
-        record_mark_released_by_other(&record, id);
+        record_add_freed_entry(&record, id);
         record_write(fd, &record);
     }
     check(believed > 0 && believed < times, "forged lengths lead nowhere");
@@ -324,7 +324,7 @@ static void test_freed_ids(void) {
 
     for (int i = 0; i < RECORD_FREED_IDS + 3; i++) {
         snprintf(one, sizeof one, "%032d", i);
-        record_mark_released_by_other(&record, one);
+        record_add_freed_entry(&record, one);
     }
     check(record_was_released_by_other(&record, one), "the newest freed grant is remembered");
     snprintf(one, sizeof one, "%032d", 3);

@@ -36,7 +36,7 @@ static void test_stored_form(void) {
     check(strncmp(record.freed, "@100000001a2b0000000003c", 24) == 0 &&
               strlen(record.freed) == sizeof record.freed - 1,
           "a stamp takes the place of the oldest id");
-    record_mark_released_by_other(&record, "0123456789abcdef0123456789abcdef");
+    record_add_freed_entry(&record, "0123456789abcdef0123456789abcdef");
     check(stamp_find(&record, &found) && found.wall_ms == stamp.wall_ms &&
               found.host_ms == stamp.host_ms && found.outlives_process && !found.is_carried,
           "it is found behind a newer id");
