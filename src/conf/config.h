@@ -61,8 +61,8 @@ enum outcome config_load(struct config *config, struct options *options, struct 
 /* Validates only the file `named`, including all its profiles. Fails as config_load() does. */
 enum outcome config_validate_file(const char *named, struct error *why);
 
-/* Returns FAILED with exit status 78 unless all who run the same command with the setting `url`
- * get the same lock: if it has no value, or is plain local: in the system's file. */
+/* Returns FAILED with exit status 78 if `url` has no value, or is plain local: in the system's
+ * file. In both cases, users who run the same command would not get the same lock. */
 enum outcome config_check_store(const struct setting *url, struct error *why);
 
 /* Sets VLOCK_OUTER_CONFIG to the files and the profile of `config`. `exported_url` is the value of

@@ -41,26 +41,27 @@ struct roster {
     }
 _Static_assert(ROSTER_FILES == 4, "ROSTER_CLOSED lists each file");
 
-/* Whose steps a roster has. `store` and `fence` count only for a token that the user chose. */
+/* Identifies the roster of a token. `store` and `fence` count only for a token that the user
+ * chose. */
 struct roster_key {
     const char *prefix, *name, *token;
     const char *store; /* the store's display URL; NULL: only the grant with this fence */
     uint64_t fence;    /* 0: not known */
 };
 
-/* Makes `roster` that of `key`, and opens those of its files that are not open yet. `path` is a
- * token file that may have the token, or NULL. */
+/* Sets the roster's offsets from `key`, and opens its files unless they are open already. `path` is
+ * a token file that may have the token, or NULL. */
 void roster_open(struct roster *roster, const struct roster_key *key, const char *path);
 
 /* Returns false if there is neither a private directory nor a token file. The functions on such a
  * roster find no step. */
 bool roster_is_open(const struct roster *roster);
 
-/* Returns a roster for roster_open() whose directories stay open, and serve all such rosters. A
- * process can then release thousands of locks at once. */
+/* Returns a roster to pass to roster_open(). All such rosters share the descriptors of the private
+ * directories, which stay open, so that a process can release thousands of locks at once. */
 struct roster roster_borrow(void);
 
-/* Returns a roster that is the beginning of the open `file`, which may be -1. */
+/* Returns a roster that lies at offset 0 of the open `file`, which may be -1. */
 struct roster roster_on_file(int file);
 
 /* Closes the files, which lets new steps begin again. */

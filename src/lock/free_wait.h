@@ -29,7 +29,7 @@ struct free_wait {
 enum free_wait_step {
     FREE_WAIT_FREE,
     FREE_WAIT_UNKNOWN, /* free, and the store has never seen the lock */
-    FREE_WAIT_CONFIRM, /* no holder, but that is not enough: send the next request now */
+    FREE_WAIT_CONFIRM, /* no holder, but the lock may not be free: ask again now */
     /* In the remaining cases the answer describes a busy lock. If the wait goes on: */
     FREE_WAIT_RESEND, /* send the next request now */
     FREE_WAIT_LISTEN, /* call store_listen() */

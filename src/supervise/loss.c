@@ -9,8 +9,8 @@
 #include "lock/holder.h"
 #include "supervise/internal.h"
 
-/* An inner run's --kill-after may not fit into the rest of the lease. If that has ended already,
- * TERM still comes first. */
+/* Shortens an inner run's --kill-after if it does not fit into the rest of the lease. If the lease
+ * has ended already, the command still gets TERM and some time before SIGKILL. */
 int64_t loss_kill_at_ms(const struct supervised *s) {
     const struct lock_fsm *fsm = &s->locks->members->lock.fsm;
     int64_t last_ms = lease_kill_at(&fsm->lease), now_ms = clock_now_ms();

@@ -9,8 +9,8 @@ bool step_request_must_poll(const struct supervised *s) {
            (s->lease != LEASE_LOST || s->stop.stage == STAGE_RUNNING) && !s->relay.is_for_release;
 }
 
-/* Returns what has told the command to end before a release did. HUP and QUIT count only if they
- * are recent, because they may have asked for a reload. */
+/* Returns which signal, if any, told the command to end before the release asked for that. HUP and
+ * QUIT count only if they are recent, because they may have asked for a reload. */
 static enum prior_signal find_prior_signal(const struct supervised *s) {
     unsigned pending, received = guard_termination_signals(s->guard, &pending);
     bool is_recent =

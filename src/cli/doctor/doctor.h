@@ -321,8 +321,8 @@ void doctor_check_dataset_loading(struct doctor *d); /* an error if d->server is
 void doctor_check_shard_of_current_primary(struct doctor *d);
 void doctor_check_replicas(struct doctor *d); /* checks the replicas of d->server */
 
-/* Corrects that check for a server whose scripts cannot see its replicas. With the URL of one
- * server, vlock learns of them only from a script. */
+/* Corrects the result of doctor_check_replicas() for a server whose scripts cannot see its
+ * replicas. With the URL of one server, vlock learns of them only from a script. */
 void doctor_report_replicas_hidden_from_scripts(struct doctor *d);
 
 /* Copies the cluster node id of d->server. Returns false if CLUSTER NODES does not give it. */

@@ -2,8 +2,8 @@
  *
  * The times in a record are on the boot clock (hostclock.h), which starts again at each boot. So a
  * grant that must outlast a reboot has a stamp: the wall clock and the boot clock at its last
- * write. A later boot gets from the wall clock how much time has passed since, and shifts the
- * grant's times to its own boot clock. The grant is then called carried. A grant without a stamp
+ * write. After a reboot, vlock computes the elapsed time from the wall clock, and shifts the
+ * grant's times to the new boot clock. The grant is then called carried. A grant without a stamp
  * ends with its boot.
  *
  * The wall clock may be behind after a boot, until NTP has set it. So a carried grant keeps its end
@@ -45,7 +45,7 @@ bool stamp_find(const struct record *record, struct stamp *out);
 /* Removes all stamps from record->freed, which must have no pause entries (pauses.c). */
 void stamp_remove(struct record *record);
 
-/* Puts the stamp at the start of record->freed. The oldest id gives way if that is full. */
+/* Puts the stamp at the start of record->freed. Drops the oldest id if that field is full. */
 void stamp_add(struct record *record, const struct stamp *stamp);
 
 /* Returns what to add to the times of a stamped grant, so that they are on the boot clock that now
