@@ -4,6 +4,7 @@
 # shellcheck disable=SC2016 # an inner shell expands the quoted code
 
 load ../lib/helpers
+load ../lib/queues
 load ../lib/trees
 load ../lib/terminal
 
@@ -282,6 +283,7 @@ print(os.getpid(), file=open("bot.pid", "w"), flush=True); time.sleep(1000)' >bo
 # bats test_tags=same,server
 @test "after TERM, a run does not wait out its timeout for a server that does not answer the release" {
     own_server
+    gives 0 run "$K" -- true # loads the script of a release, which the server can then carry out late
     for command in 'exec sleep 1000' 'until [ -e end ]; do sleep 0.05; done'; do
         without began end
         supervised "$VLOCK_BIN" run -t 1h --reply-timeout 10m "$K" -- sh -c ": >began; echo \$\$ >job.pid; $command"
