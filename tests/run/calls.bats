@@ -26,7 +26,7 @@ traced() {
 @test "a run makes one connection, and asks twice" {
     on_server || skip 'does not apply to a directory'
     # The look (MSG_PEEK) is whether the connection still stands.
-    traced 'socket,setsockopt,connect,getsockopt,sendto,recvfrom' 'socket setsockopt setsockopt setsockopt setsockopt setsockopt connect getsockopt sendto recvfrom recvfrom sendto recvfrom'
+    traced 'socket,setsockopt,connect,getsockopt,sendto,recvfrom' 'socket setsockopt setsockopt setsockopt setsockopt connect getsockopt setsockopt sendto recvfrom recvfrom sendto recvfrom'
 }
 
 @test "a run enters the lock's file twice, writes it twice, and writes its event once" {
