@@ -69,7 +69,7 @@ SH
 #!/bin/bash
 serve() {
     nohup $PYTHON -u -m http.server -b 127.0.0.1 0 >"\$1.log" 2>&1 &
-    until grep -q port "\$1.log"; do sleep 0.1; done
+    until grep -qs port "\$1.log"; do sleep 0.1; done
 }
 trap 'sleep 0.5; serve \$1; exit 1' ERR TERM
 case \$1 in
@@ -103,7 +103,7 @@ SH
     [ "$(xargs <answers)" = 'success failure cancel' ]
     [ "$(cat backups success.status failure.status cancel.status | xargs)" = '124 124 0 1 1' ]
     [ ! -e overlap ]
-    [ ! -s mail ]
+    [ ! -s mail ] || { cat mail && false; }
     kill -KILL "${HOSTS[@]}"
     wait "${HOSTS[@]}" || :
 }
