@@ -209,6 +209,20 @@ print(os.getpid(), file=open("server.pid", "w"), flush=True); time.sleep(1000)' 
     done
 }
 
+# bats test_tags=same,server
+@test "a guard that is killed after the wait leaves the command's result, even while it checks several locks" {
+    own_server
+    supervised "$VLOCK_BIN" run -v -t 1h --reply-timeout 10m -l "$K" -l "$K-2" -- sh -c 'sleep 1000 & echo $! >tool.pid'
+    until_true 30 has err 'the command exited: waiting for'
+    freeze "$SERVER_PID"
+    kill -INT "$MAIN" # ends the wait
+    until_true 30 has err 'goes on without the lock'
+    kill -KILL "$(guard_of "$MAIN")"
+    kill -CONT "$SERVER_PID"
+    ends 0 "$MAIN"
+    not is_no_more "$(<tool.pid)"
+}
+
 @test "KILL to vlock ends the wait for a rollback, also after vlock has killed the job's other processes" {
     write_tool
     supervised "$VLOCK_BIN" run -t 10m --kill-after 1ms "$K" -- sh -c '(trap "" TERM; : >began; sleep 1000) &
