@@ -67,6 +67,15 @@ cancel_ends_tool() {
     ends 0 "$MAIN"
 }
 
+@test "work under su is awaited even if root may not see its streams, as in a container" {
+    need_su
+    setpriv --bounding-set -sys_ptrace true || skip 'no capability can be dropped here'
+    observe setpriv --bounding-set -sys_ptrace --inh-caps -all "$VLOCK_BIN" run "$K" -- \
+        sh -c '$0 "{ sleep 1; : >result; } &" >log 2>&1' "$SU"
+    [ "$status" -eq 0 ]
+    [ -e result ]
+}
+
 @test "git's credential cache gets no warning, and does not make --max-runtime fail a job" {
     command -v git >/dev/null || skip 'there is no git here'
     sockets=$(mktemp -d)
