@@ -21,7 +21,8 @@ static struct local *const client = &clients[0];
 static struct last_result history;
 static int next_id = 100;
 
-static const struct job once_job = {.result = {"done", 0, RUN_SUCCEEDED, false}, .once_ms = DAY_MS};
+static const struct job once_job = {.result = {.outcome = "done", .ending = RUN_SUCCEEDED},
+                                    .once_ms = DAY_MS};
 
 static const struct directory *dir_of(const struct local *local) {
     return &((struct local_store *)local->store)->dir;
@@ -117,7 +118,9 @@ static void test_history_survives_removal_of_lock_file(void) {
     struct last_result before;
 
     check(run_job("k", once_job) &&
-              run_job("k", (struct job){.result = {"done", 3, RUN_FAILED, false}}) &&
+              run_job("k",
+                      (struct job){
+                          .result = {.outcome = "done", .status = 3, .ending = RUN_FAILED}}) &&
               is_declined("k", once_job, DECLINED_DONE) &&
               send_request("k", REQ_ACQUIRE, 1, (struct job){0}) == DONE,
           "a job succeeds, fails, is held back, and is acquired for a moment");

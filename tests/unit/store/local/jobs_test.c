@@ -31,15 +31,17 @@ static bool has_result(const char *outcome, int status) {
 static enum outcome release_with_status(int number, int status, int64_t once_ms) {
     return send_as(client, number,
                    (struct request){.kind = REQ_RELEASE,
-                                    .job = {.result = {"done", status,
-                                                       status ? RUN_FAILED : RUN_SUCCEEDED, false},
+                                    .job = {.result = {.outcome = "done",
+                                                       .status = status,
+                                                       .ending =
+                                                           status ? RUN_FAILED : RUN_SUCCEEDED},
                                             .once_ms = once_ms}});
 }
 
 static bool run_job(const char *key, const char *token, int64_t once_ms) {
     struct request request = {.token = token,
                               .ttl_ms = DAY_MS,
-                              .job = {.result = {"done", 0, RUN_SUCCEEDED, false},
+                              .job = {.result = {.outcome = "done", .ending = RUN_SUCCEEDED},
                                       .once_ms = once_ms}};
 
     if (local_send(client, key, request, 1) != DONE)
