@@ -41,23 +41,33 @@ SUITES = [
     (r"cmd_config", "topology-settings no-store nested-logins config"),
     (r"cmd_reacquire|grant_terms", "reacquire reacquire@valkey inherited-terms token-rules moving-slot"),
     (r"cmd_wait|free_wait|conf/plural", "wait-free wait-free@valkey session-grace wait-end mistakes wait-free@quorum"),
-    (r"cmd_(pause|resume)|lock/pause", "pause wait-free pause-faults"),
+    (r"cmd_(pause|resume)|lock/pause", "pause-names pause wait-free pause-faults cron-waits"),
     (r"cmd_(stop|break|forget)|cli/operator/", "batch-names wait-free forget stop operator leftovers"),
     (r"cmd_(acquire|release)|token|inherit/",
      "token-rules empty-token carriers temporary-token-file nested-logins step-release private-directory "
-     "step-outages tokens background"),
+     "step-outages tokens keeper-stop keepalive background-cases background"),
     (r"cli/context/", "no-store token-rules empty-token mistakes keeper-stop tokens"),
-    (r"conf/(option|conflicts)|cli/acquire/", "mistakes token-rules no-store pairs input"),
+    (r"conf/(option|conflicts)|cli/acquire/", "repeated-options mistakes token-rules no-store pairs input"),
     (r"conf/(login|connect)", "nested-logins nested-own-login topology-settings logins stalled-replicas slow-names"),
     (r"conf/", "nested-logins nested-own-login no-store topology-settings logins config map"),
     (r"session/", "session-steps wait-free wait-free@valkey session-grace session session-faults stalled-replicas"),
     (r"keeper/", "keeper-stop keepalive slow-names"),
+    (r"proc/cron|acquire/progress", "cron-waits progress"),
+    (r"proc/(kind|tree)|supervise/(background|treatment)",
+     "background-cases kinds background daemons wait-children supervise-tree namesake no-proc unkillable"),
+    (r"proc/(guard|child)|supervise/relay",
+     "background-cases cancel background signals shell-signals supervise-signals early-signals guard terminal"),
+    (r"supervise/(loss|stop)", "background-cases background supervise-lost supervise-limits if-taken stopped "
+                               "double-faults one-result partial-release unkillable"),
+    (r"supervise/step_", "step-release script-ends cancel reenter owned background-cases"),
     (r"proc/|supervise/|cli/run/|cmd_run",
-     "background cancel daemons wait-children step-release one-result reenter run supervise-tree supervise-lost"),
+     "background-cases background cancel daemons wait-children step-release one-result reenter run crash "
+     "repeated-options unless-done supervise-tree supervise-lost"),
     (r"wire/", "protocol logins slow-names tls"),
     (r"store/local/", "local-reboot local-stamps local-serial local-machines local-space hosts contract pause"),
     (r"store/quorum/|(register|member|copy)\.lua", "quorum-rules contract@quorum quorum repair"),
-    (r"store/valkey/(barrier|replica|sentinel)", "stalled-replicas replicas demoted-primary sentinel"),
+    (r"store/valkey/(barrier|replica|sentinel)",
+     "plain-replicas stalled-replicas replicas demoted-primary sentinel failovers"),
     (r"store/valkey/", "contract@valkey serial-lifetime stalled-replicas troubled-hosts refusing-nodes "
                        "endless-hand-off sentinel-grace reclaim history@valkey"),
     (r"", "contract contract@valkey progress why-not notes run"),
@@ -192,7 +202,9 @@ def command_of(job: str, test: str) -> list[str]:
     suite, _, store = job.partition("@")
     [file] = COPY.glob(f"tests/*/{suite}.bats")
     words = ".*".join(re.findall(r"\w+", re.sub(r"^[\w-]+: ", "", test)))  # without the prefix that names the store
-    return ["env", *([f"VLOCK_TEST_STORE={store}"] if store else []), "bats", "--tap", "--filter-tags", "!all,!search",
+    # As in tests/CMakeLists.txt, the tags `same` and `server` together keep a test off the base store.
+    tags = ["--filter-tags", "!all,!search,!same", "--filter-tags", f"!all,!search,{'' if store else '!'}server"]
+    return ["env", *([f"VLOCK_TEST_STORE={store}"] if store else []), "bats", "--tap", *tags,
             *(["--filter", words] if test else []), str(file)]
 
 
