@@ -60,6 +60,8 @@ static void test_defaults(void) {
               !options.leave_children && !options.reenter && options.on_lost == LOST_STOP &&
               !options.hook,
           "nothing asked for is TERM, KILL after 5 s, no bound, stop");
+    check(!options.has_signal && !options.has_kill_after && !options.stop_children,
+          "a default does not count as given");
     check(settled("", 6000).kill_after_ms == 1000, "a short lease has a sixth of itself for KILL");
     check(settled("", 1).kill_after_ms == 0, "and the shortest nothing");
     check(settled("", TTL_NONE).kill_after_ms == 5000, "a lock that never expires 5 s");
@@ -76,6 +78,9 @@ static void test_given(void) {
               options.leave_children && !options.reenter && options.on_lost == LOST_WARN &&
               !options.hook,
           "what is given is taken");
+    options = settled("--signal TERM --kill-after 5s --stop-children", 60000);
+    check(options.has_signal && options.has_kill_after && options.stop_children,
+          "an option counts as given even with its default value");
     options = settled("--reenter --on-lost=exec:page=me --signal 9", TTL_NONE);
     check(options.signo == SIGKILL && options.reenter && options.on_lost == LOST_EXEC &&
               strcmp(options.hook, "page=me") == 0,
