@@ -17,6 +17,12 @@ static enum target_action action(int signo, int stop_signo, enum process_input i
                                &(struct signal_target){.input = input, .ignored = ignored});
 }
 
+/* The fate of a process that a release has sent SIGTERM. */
+static enum target_action action_for_release(enum process_input input, uint32_t ignored) {
+    return relay_target_action(&(struct relay_termination){.signo = SIGTERM, .is_stop = true},
+                               &(struct signal_target){.input = input, .ignored = ignored});
+}
+
 int main(void) {
     check(action(SIGHUP, SIGTERM, INPUT_OURS, HUP | TERM | KEYS) == TARGET_WAIT,
           "a step may ignore every signal while it cleans up");
@@ -38,5 +44,10 @@ int main(void) {
     check(relay_target_action(&(struct relay_termination){.signo = SIGINT, .stop_signo = SIGTERM},
                               &(struct signal_target){.is_opaque = true}) == TARGET_LEFTOVER,
           "a process that may ignore the signal is not awaited");
+    check(action_for_release(INPUT_NULL, KEYS) == TARGET_WAIT, "a release waits for a cleanup");
+    check(action_for_release(INPUT_OURS, TERM) == TARGET_WAIT,
+          "it waits for a tool that ignores its signal");
+    check(action_for_release(INPUT_NULL, TERM) == TARGET_LEFTOVER,
+          "it does not wait for a helper that ignores it");
     return check_done();
 }
