@@ -294,8 +294,25 @@ static void test_survey(void) {
           "without a free descriptor, a survey is incomplete: %s", names);
 }
 
+static void test_new_tree(void) {
+    char names[64] = "", expected[64];
+
+    memset(&tree.job, 1, sizeof tree.job);
+    tree.selected = (struct kind_set){0, 0};
+    tree.selects_late_children = true;
+    tree.exempt_name = "work";
+    tree_init(&tree, tree.proc);
+    check(selects(ALL_KINDS, ALL_KINDS) && !tree.selects_late_children && !tree.exempt_name &&
+              !tree.job.signal_ticks && !tree.job.awaited_count,
+          "a new tree selects all processes, and knows of no signal");
+    snprintf(expected, sizeof expected, "work (pid %d)", (int)start(OWN_SESSION));
+    tree_format_killable_names(&tree, names, sizeof names);
+    check(strcmp(names, expected) == 0, "a process that we may kill is named: %s", names);
+}
+
 int main(void) {
     begin_job_tests();
+    test_new_tree();
     test_survey();
     test_streams("by default");
     test_nohup_run();
