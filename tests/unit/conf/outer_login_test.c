@@ -72,7 +72,7 @@ static const struct invocation of_files[] = {
     {"nor one with a bad escape",
      "VLOCK_URL=" SERVER " " OUTER("0", "%zz", DIR_PATH "/url", "", SERVER) " status", SERVER},
     {"nor one that is cut short",
-     "VLOCK_URL=" SERVER " VLOCK_OUTER_CONFIG=0,,," DIR_PATH "/url,," SERVER " status", SERVER},
+     "VLOCK_URL=" SERVER " VLOCK_OUTER_CONFIG=0,,," DIR_PATH "/keys,," SERVER " status", SERVER},
     {"if one of the run's files is missing, the others give nothing",
      "VLOCK_URL=" SERVER " VLOCK_OUTER_CONFIG=0,," DIR_PATH "/url,/missing,," SERVER ", status",
      SERVER},
