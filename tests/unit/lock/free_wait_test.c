@@ -48,6 +48,32 @@ static void test_grace_and_names(void) {
           "a name that a foreign client has held during the wait is known");
 }
 
+static void test_requests_and_answers(void) {
+    struct request request = {.kind = REQ_PEEK};
+    struct answer queued = {.queue.waiting = 1}, grace = {.grace.left_ms = 9};
+
+    state = (struct free_wait){0};
+    free_wait_fill_request(&state, "a", &request);
+    check(request.peek.waiters && request.peek.waiters_room && !request.peek.history,
+          "the first request reads the queue, but not the history of a plain name");
+    check(free_wait_on_answer(&state, &request, &queued, 50000) == FREE_WAIT_POLL && queued.kept &&
+              !queued.ttl_ms,
+          "a lock that has only waiters is described as reserved, even before its first grant");
+    free_wait_on_answer(&state, &request, &grace, 60000);
+    check(grace.kept && grace.ttl_ms == 9, "a grace period reserves it for the time that is left");
+    check(hear("a", queued, 62999) == FREE_WAIT_POLL, "a waiter's 3 s begin after that period");
+    hear("a", (struct answer){.ttl_ms = 5}, 70000);
+    free_wait_fill_request(&state, "a", &request);
+    check(!request.peek.waiters && !request.peek.waiters_room, "a held lock's queue is not read");
+    check(hear("a", queued, 80000) == FREE_WAIT_CONFIRM &&
+              hear("a", queued, 80001) == FREE_WAIT_POLL,
+          "they also begin anew after a foreign holder, which has no fence");
+    queued.queue.waiting = 1000;
+    check(hear("a", queued, 111500) == FREE_WAIT_POLL &&
+              hear("a", queued, 111501) == FREE_WAIT_FREE,
+          "even a long queue counts as frozen after 31.5 s");
+}
+
 static enum locked_step hear_locked(struct answer answer, int64_t now_ms) {
     struct request request = {.kind = REQ_PEEK};
 
@@ -84,5 +110,6 @@ int main(void) {
     state = (struct free_wait){0};
     test_queue();
     test_grace_and_names();
+    test_requests_and_answers();
     return check_done();
 }

@@ -50,6 +50,13 @@ static void test_sudo(void) {
           "a pause behind sudo belongs to the user who has called sudo");
     setenv("SUDO_USER", "bob", 1);
     check(!pause_is_own(token), "and not to a colleague");
+    setenv("SUDO_USER", "", 1);
+    check(pause_is_own(token), "an empty SUDO_USER counts as none");
+    unsetenv("SUDO_USER");
+    check(pause_is_own(token), "without sudo, each pause of the account is one's own");
+    check(token_make(token, PAUSE_CHOSEN, "paused by another-account", &why) == DONE &&
+              pause_read(token, NULL) == PAUSE_CHOSEN && !pause_is_own(token),
+          "but not that of another account");
 }
 
 static void test_no_random_bits(void) {

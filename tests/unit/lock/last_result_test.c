@@ -1,0 +1,56 @@
+/* last_result_test.c - what status says about a holder that has left no result. */
+#include "lock/last_result.h"
+
+#include <string.h>
+
+#include "check.h"
+
+#define NO_RUN "was no 'vlock run', or its command released the lock"
+
+static char no_result[200];
+static bool has_no_death;
+
+static void note_line(void *arg, const char *label, const char *text) {
+    (void)arg;
+    if (strcmp(label, "no result") == 0)
+        snprintf(no_result, sizeof no_result, "%s", text);
+    has_no_death = has_no_death || strcmp(label, "no death") == 0;
+}
+
+int main(void) {
+    static const struct {
+        bool on_terminal, has_run, stale, died, has_no_death;
+        const char *no_result;
+    } rows[] = {{.has_run = true, .no_result = ""},
+                {.stale = true, .no_result = "from the last holder: it " NO_RUN},
+                {.stale = true,
+                 .died = true,
+                 .no_result = "from the last holder: it has died, or was no 'vlock run'"},
+                {.has_run = true,
+                 .stale = true,
+                 .has_no_death = true,
+                 .no_result = "from a later holder: it has died, or was no 'vlock run'"},
+                {.on_terminal = true,
+                 .has_run = true,
+                 .stale = true,
+                 .no_result = "from a later holder: it " NO_RUN},
+                {.on_terminal = true,
+                 .stale = true,
+                 .died = true,
+                 .no_result = "from the last holder: it has died"}};
+
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        const struct last_result history = {.has_run = rows[i].has_run,
+                                            .stale = rows[i].stale,
+                                            .died = rows[i].died,
+                                            .last.outcome = "ok"};
+
+        *no_result = '\0';
+        has_no_death = false;
+        last_result_print(&history, false, rows[i].on_terminal, note_line, NULL);
+        check(strcmp(no_result, rows[i].no_result) == 0 && has_no_death == rows[i].has_no_death,
+              "%s gets \"%s\", %s 'no death'", rows[i].on_terminal ? "a terminal" : "a script",
+              rows[i].no_result, rows[i].has_no_death ? "and" : "without");
+    }
+    return check_done();
+}
