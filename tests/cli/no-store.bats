@@ -109,3 +109,15 @@ with_system_file() {
     gives 0 run "$K" -- true
     [ -z "$stderr" ]
 }
+
+@test "config does not say that no store is set if one is, beside another error, or with --json" {
+    gives 0 config
+    hides 'no store is set'
+    VLOCK_TTL=soon gives 78 config
+    says VLOCK_TTL
+    unset VLOCK_URL
+    VLOCK_TTL=soon gives 78 config
+    hides 'no store is set'
+    gives 0 config --json
+    [ -z "$stderr" ]
+}

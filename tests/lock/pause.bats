@@ -306,6 +306,7 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     is_so "$K-other" .paused
     gives 0 pause --for 3h "$K-short"
     gives 0 pause --for 2h --match "$K-*"
+    gives 0 pause --no-replace --for 2h --match "$K-short"
 }
 
 @test "a kept pause that has run down during the wait for another lock gives 75" {
@@ -384,6 +385,7 @@ fail_job() { gives 1 run --pause-on-failure 1d "${1-$K}" -- false; }
     kill "$pauser"
     ends 143 "$pauser"
     has err "$K-a: interrupted: not paused"
+    [ "$(grep -c "$K-a: waiting: held by" err)" = 1 ]
     gives 0 resume "$K"-{a,b,c,d}
     says 'locks resumed: 3 of 4'
     leave A

@@ -17,6 +17,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
         [ $option != --shared ] || ! on_quorum || continue
         VLOCK_TOKEN_FILE=token gives 64 acquire $option "$K"
         says '--keep-alive=$$' '-t 1h'
+        hides VLOCK_TTL
         [[ $stderr != *$'\n'* && ! -e token ]]
         prints ''
     done
@@ -242,4 +243,75 @@ END
         gives 79 --token-file token $command
         says 'a longer -t' --keep-alive
     done
+}
+
+@test "a token in VLOCK_TOKEN_FILE that keeps acquire out gives 75, also if only one of the two is a share" {
+    ! on_quorum || skip 'a quorum has no shares'
+    export VLOCK_TOKEN_FILE=token
+    for kinds in --shared:-q -q:--shared; do
+        take -t 1h "${kinds%:*}" "$K"
+        gives 75 acquire -t 1h "${kinds#*:}" "$K"
+        says 'shell'
+        gives 0 release "$K"
+    done
+}
+
+@test "acquire --any passes over the lock of VLOCK_TOKEN_FILE, and leaves that file alone" {
+    export VLOCK_TOKEN_FILE=token
+    take -t 1h "$K"
+    cp token before
+    gives 0 acquire -n -t 1h --json --any "$K-first,$K"
+    held_by "$K-first" "$(jq -r .token <<<"$output")"
+    held_by "$K" "$TOKEN"
+    cmp token before
+}
+
+# bats test_tags=same
+@test "acquire writes nothing into a VLOCK_TOKEN_FILE that is a descriptor" {
+    : >token
+    VLOCK_TOKEN_FILE=/dev/fd/7 take -t 1h "$K" 7<>token
+    held_by "$K" "$TOKEN"
+    [ ! -s token ]
+}
+
+# bats test_tags=same
+@test "on a terminal, acquire advises --token-file only if it has printed a bare token and kept it nowhere" {
+    on_terminal() { observe python3 "$TESTS/tools/screen.py" 80 "$VLOCK_BIN" acquire -n -t 1h "$@"; }
+    on_terminal "$K"
+    says 'use --token-file'
+    on_terminal "$K"
+    [ "$status" -eq 75 ]
+    hides 'use --token-file'
+    for option in --token-file=token --format=shell; do
+        on_terminal $option "$K$option"
+        [ "$status/$stderr" = 0/ ]
+    done
+    VLOCK_TOKEN_FILE=variable on_terminal "$K-variable"
+    [ "$status/$stderr" = 0/ ]
+}
+
+# bats test_tags=same
+@test "if the token file is missing, release gives the advice that fits the way in which it was named" {
+    VLOCK_TOKEN_FILE=missing gives 66 release "$K"
+    says 'set VLOCK_TOKEN_FILE before the acquire'
+    VLOCK_TOKEN=callers VLOCK_TOKEN_FILE=missing gives 66 release "$K"
+    says 'only if you unset VLOCK_TOKEN_FILE'
+    VLOCK_TOKEN=callers gives 66 release --token-file missing "$K"
+    says 'the same absolute path' --if-held
+    gives 66 release --token-file "$PWD/missing" "$K"
+    says --if-held 'the same --token-file'
+}
+
+@test "inside a run, release --pause needs no token, and --if-held does nothing even with one" {
+    gives 0 run "$K" -c '"$VLOCK_BIN" release --if-held --token "$VLOCK_TOKEN" "$K" && "$VLOCK_BIN" owned "$K"'
+    gives 0 run "$K" -- "$VLOCK_BIN" release --pause 1h "$K"
+    gives 75 run -n "$K" -- true
+    says 'after a failure'
+}
+
+# bats test_tags=same
+@test "a release by --token that cannot reach the store keeps the token in VLOCK_TOKEN_FILE" {
+    VLOCK_TOKEN_FILE=token take -t 1h "$K"
+    VLOCK_TOKEN_FILE=token gives 69 release -u "unix://$PWD/absent" --connect-timeout 1ms --token "$TOKEN" "$K"
+    has token "$TOKEN"
 }

@@ -125,3 +125,31 @@ expire_before_frozen_waiter() {
     gives 64 wait "$K*"
     says "vlock list --names 'PATTERN'"
 }
+
+@test "an unknown plain name is not refused, and locked answers no for any unknown name" {
+    local commands=(wait resume 'break --yes' 'forget --yes' 'pause --for 1h')
+    for command in "${commands[@]}"; do
+        # shellcheck disable=SC2086 # words
+        gives 0 $command "$K"
+    done
+    gives 1 locked "$K-*"
+}
+
+@test "wait and locked ask only a few times a second, whether the lock has a holder or a frozen waiter" {
+    [ "$(store_of_this_file)" = valkey ] || skip 'needs a server of its own'
+    own_server
+    take -t 1h "$K-held"
+    expire_before_frozen_waiter
+    for row in "1 locked $K" "0 wait $K"; do
+        cli config resetstat
+        # shellcheck disable=SC2086 # words
+        gives $row
+        (($(questions) <= 30)) # the waiter gets 3 s
+    done
+    cli config resetstat
+    gives_in_time 75 wait -w 1s "$K-held"
+    (($(questions) <= 30))
+    says 'held by'
+    go_on A
+    ends 0 "${WAITER[A]}"
+}
