@@ -19,6 +19,8 @@ static void test_shift(void) {
           "another boot id with the same clocks shifts nothing");
     check(stamp_shift_ms(&stamp, false, wall + 9 * hour, up + hour) == 0,
           "the wall clock does not move a grant of this boot");
+    check(stamp_shift_ms(&stamp, true, wall + hour, up + 3 * hour) == 2 * hour,
+          "a boot clock that is further than the old one moves the times forward");
     stamp.is_carried = true;
     check(stamp_shift_ms(&stamp, false, wall + 9 * hour, up + hour) == -8 * hour,
           "a carried grant follows a wall clock that is set forward");
@@ -51,8 +53,33 @@ static void test_stored_form(void) {
           "removing it keeps the ids");
 }
 
+static void test_limits(void) {
+    static const struct {
+        struct stamp stamp;
+        const char *text;
+    } rows[] = {
+        {{.wall_ms = -1, .host_ms = INT64_MAX}, "@000000000000fffffffffff"},
+        {{.wall_ms = 0xffffffffffe, .host_ms = 0x100000000000, .is_carried = true},
+         "@2ffffffffffefffffffffff"},
+    };
+
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        struct record record = {.fence = 7};
+        struct stamp found;
+
+        stamp_add(&record, &rows[i].stamp);
+        check(strncmp(record.freed, rows[i].text, 24) == 0 && stamp_find(&record, &found) &&
+                  found.host_ms == 0xfffffffffff && !found.outlives_process &&
+                  found.is_carried == rows[i].stamp.is_carried,
+              "times beyond the range of the digits are cut to it: %s", rows[i].text);
+        record.freed[0] = 'a';
+        check(!stamp_find(&record, &found), "a request id with the same digits is no stamp");
+    }
+}
+
 int main(void) {
     test_shift();
     test_stored_form();
+    test_limits();
     return check_done();
 }
