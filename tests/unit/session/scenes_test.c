@@ -80,6 +80,11 @@ static const struct scene {
       {.does = "+100"},
       {.does = "no-step"},
       {"+20", "release allow", "3 released 4 unknown"}}},
+    {"after a second signal, a release does not wait for the step",
+     {{"1 acquire --token t a", "acquire", "1 acquired"},
+      {.does = "step"},
+      {.does = "second-signal"},
+      {"eof", "release", NULL}}},
     {"steps may begin again after a release has failed",
      {{"1 acquire --token t a", "acquire", "1 acquired"},
       {.does = "fails"},
@@ -91,6 +96,7 @@ static const struct scene {
       {.does = "step"},
       {"2 cancel 1", "bar", NULL},
       {.does = "3 acquire a"},
+      {"4 acquire a", NULL, "4 busy"},
       {.does = "no-step"},
       {"+20", "release allow acquire", "2 cancelled 3 acquired"}}},
     {"a cancel that has failed is repeated, and bars steps until then",
@@ -270,6 +276,7 @@ static void perform(struct session *s, const char *does) {
         s->input_length = (size_t)sprintf(s->input, "%s\n", does);
     else if (strstr(does, "step"))
         set_step(strcmp(does, "step") == 0);
+    s->second_signal = s->second_signal || strcmp(does, "second-signal") == 0;
     told.notices = strcmp(does, "notice") == 0;
     if (strcmp(does, "eof") == 0 && s->stage == SESSION_OPEN) {
         s->stage = SESSION_CLOSING;

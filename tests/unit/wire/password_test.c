@@ -20,6 +20,13 @@ static struct error why;
 static int listener, server = -1;
 static char last_error[100]; /* the last error reply to a command */
 
+static unsigned connections; /* how many were reported as made */
+
+static void count_connection(void *arg, const char *line) {
+    (void)arg;
+    connections += strstr(line, "connected") != NULL;
+}
+
 static void write_password(const char *password) {
     FILE *file = fopen("password", "we");
 
@@ -89,12 +96,14 @@ static void test_connections(void) {
     };
 
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        unsigned expected = connections + (rows[i].result == OPEN);
         bool is_right;
 
         write_password(rows[i].file);
         is_right = greets_with(rows[i].sent);
         answer(rows[i].reply);
-        check(is_right && wire_take_auth_fallback(wire) == (rows[i].result == AGAIN) &&
+        check(is_right && connections == expected &&
+                  wire_take_auth_fallback(wire) == (rows[i].result == AGAIN) &&
                   !wire_greeting_error(wire) == (rows[i].result != REFUSED) &&
                   (rows[i].result != AGAIN ||
                    (!wire_is_open(wire) && strstr(why.text, "has refused the new password"))),
@@ -111,6 +120,14 @@ static void test_masking(void) {
     greets_with("pw-4th");
     answer(ACCEPTED "-MOVED 1 pw-4th:6379\r\n");
     check(strcmp(last_error, "MOVED 1 pw-4th:6379") == 0, "but the host of a redirect is not");
+}
+
+static void test_server_without_hello(void) {
+    greets_with("pw-4th");
+    answer("-ERR unknown command 'HELLO'\r\n");
+    check(wire_take_auth_fallback(wire) && strstr(why.text, "does not know HELLO") &&
+              greets_with("pw-4th") && !wire_sent_hello(wire),
+          "a server without HELLO gets the new password in another connection");
 }
 
 int main(void) {
@@ -132,9 +149,11 @@ int main(void) {
     if (bind(listener, (const struct sockaddr *)&at, sizeof at) != 0 || listen(listener, 5) != 0 ||
         login_load_settings(&login, &typed, &address, &scope, &loop, &options, &why) != DONE)
         return 2;
+    options.event = count_connection;
     wire = wire_new(&address, &options);
     test_connections();
     test_masking();
+    test_server_without_hello();
     wire_free(wire);
     login_free(&login);
     unlink("socket");

@@ -206,6 +206,19 @@ static void test_unsaved_serial(void) {
     creation_error = 0;
 }
 
+static void test_unwritten_grant(void) {
+    struct rlimit limit;
+    enum outcome outcome;
+
+    signal(SIGXFSZ, SIG_IGN);
+    getrlimit(RLIMIT_FSIZE, &limit);
+    setrlimit(RLIMIT_FSIZE, &(struct rlimit){.rlim_cur = 0, .rlim_max = limit.rlim_max});
+    outcome = acquire((struct job){.unless = &armed});
+    setrlimit(RLIMIT_FSIZE, &limit);
+    check(outcome == FAILED && local.why.status == EXIT_CANNOT_WRITE && !*synced,
+          "an armed grant that cannot be written fails for that reason, without a sync");
+}
+
 int main(void) {
     char directory[256];
 
@@ -218,6 +231,7 @@ int main(void) {
     test_failed_pauses();
     test_restored_serial();
     test_unsaved_serial();
+    test_unwritten_grant();
     local_close(&local);
     local_remove(directory);
     return check_done();
