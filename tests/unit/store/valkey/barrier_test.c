@@ -21,7 +21,7 @@ static const struct request
     pausing = {.kind = REQ_RESET, .ttl_ms = HOUR_MS, .job.pause = PAUSE},
     hold_for = {.kind = REQ_RESET, .ttl_ms = HOUR_MS, .job.result.outcome = "ok"},
     result = {.kind = REQ_RENEW, .ttl_ms = HOUR_MS, .job.result.outcome = "ok"},
-    release = {.kind = REQ_RELEASE}, breaking = {.kind = REQ_BREAK},
+    release = {.kind = REQ_RELEASE, .retry.reply_ms = TIMEOUT_MS}, breaking = {.kind = REQ_BREAK},
     success = {.kind = REQ_RELEASE, .job = {.once_ms = HOUR_MS, .result.ending = RUN_SUCCEEDED}};
 
 struct scenario {
@@ -35,10 +35,11 @@ struct scenario {
     } client;
     struct servers servers;
     struct {
-        int ms;     /* when the request ends, give or take its round trips and one poll */
-        int status; /* of the outcome UNSURE; 0: the outcome is DONE; -1: LOST */
-        /* Patterns. If left out, `sent` and `log` match anything, and the others only nothing. */
-        const char *sent, *why, *stalls, *warning, *log;
+        int ms;       /* when the request ends, give or take its round trips and one poll */
+        int slack_ms; /* if not 0: how much later it may end */
+        int status;   /* of the outcome UNSURE; 0: the outcome is DONE; -1: LOST */
+        const char *sent, *why, *first_error, *log; /* patterns; NULL: anything */
+        const char *stalls, *warning;               /* patterns; NULL: nothing */
         bool is_presumed, blames_replicas;
     } end;
 };
@@ -142,7 +143,11 @@ static const struct scenario healthy[] = {
      {.url = SERVER, .request = &acquire, .reply_ms = 1},
      {.wait = ":2"},
      {.sent = "*WAIT 2 1"}},
-    {"after ASK, the dummy write creates nothing",
+    {"in a database that is not selected, the dummy write creates nothing",
+     {.url = SERVER "/3", .request = &acquire},
+     {.select = "-ERR not here"},
+     {.sent = "*, TOUCH if it exists, WAIT 2 1000"}},
+    {"nor after ASK",
      {.url = CLUSTER, .request = &acquire},
      {.script = "-ASK 1 127.0.0.1:7000", .until_ms = 20},
      {.sent = "*ASKING, acquire, ASKING, TOUCH if it exists, WAIT 2 1000"}},
@@ -209,6 +214,10 @@ static const struct scenario stalled[] = {
      {.url = CLUSTER, .request = &result, .ttl_ms = 45000},
      {.lag_ms = {FROZEN}},
      {.ms = 36000, .stalls = SAYS_IT("35s")}},
+    {"a later attempt waits for no write that was made during its WAIT",
+     {.url = CLUSTER, .request = &acquire},
+     {.wait = "-UNBLOCKED now", .until_ms = 30, .then = &(const struct servers){.lag_ms = {3000}}},
+     {.ms = 3000, .stalls = "?*"}},
     {"a write is repeated when the stalled replica disconnects",
      {.url = CLUSTER, .request = &acquire},
      {.lag_ms = {FROZEN}, .until_ms = 3000, .then = &(const struct servers){.lag_ms = {GONE}}},
@@ -265,6 +274,10 @@ static const struct servers silent_sentinels = {.lag_ms = {GONE},
                                                               {.delay_ms = FROZEN}},
                                                 .until_ms = 3500};
 
+static const struct servers slow_sentinels = {.lag_ms = {GONE, 900},
+                                              .sentinels = {{.delay_ms = 2500},
+                                                            {.delay_ms = 2500}}};
+
 static const struct scenario with_sentinels[] = {
     {"the Sentinels vouch for a primary whose replica is down",
      {.url = SENTINELS, .request = &acquire},
@@ -282,10 +295,14 @@ static const struct scenario with_sentinels[] = {
      {.url = SENTINELS, .request = &acquire},
      {.lag_ms = {FROZEN, FROZEN}},
      {.ms = 35000, .stalls = "?*"}},
+    {"while they confirm the primary, the replicas are blamed",
+     {.url = SENTINELS, .request = &acquire, .ttl_ms = 6000},
+     {.lag_ms = {FROZEN, FROZEN}},
+     {.ms = 35000, .slack_ms = 1000, .first_error = "0 of 2 replicas *", .stalls = "?*"}},
     {"a Sentinel that is failing over delays a grant for 35 s",
      {.url = SENTINELS, .request = &waiter},
      {.sentinels[2].flags = "o_down"},
-     {.ms = 35000, .stalls = SAYS_IT("35s")}},
+     {.ms = 35000, .slack_ms = 50, .stalls = SAYS_IT("35s")}},
     {"a renewal fails if no majority reaches the primary",
      {.url = SENTINELS, .request = &renewal},
      {.lag_ms = {GONE}, NO_MAJORITY},
@@ -305,7 +322,11 @@ static const struct scenario with_sentinels[] = {
     {"a renewal is repeated if they are silent for its reply timeout",
      {.url = SENTINELS, .request = &renewal},
      {.lag_ms = {GONE}, .until_ms = 20, .then = &silent_sentinels},
-     {.ms = 3500, .sent = "*renew, *, renew, *"}},
+     {.ms = 3500, .sent = "*renew, *, renew, *", .first_error = OBJECTION "*"}},
+    {"that timeout begins after the WAIT",
+     {.url = SENTINELS, .request = &renewal},
+     {.lag_ms = {GONE}, .until_ms = 20, .then = &slow_sentinels},
+     {.ms = 3400, .sent = "ask, INFO, renew, TOUCH, WAIT 1 1000, ask"}},
     {"a repeated release knows that its first attempt has worked",
      {.url = SENTINELS, .request = &release},
      {.lag_ms = {GONE},
@@ -364,7 +385,11 @@ static const struct scenario refused[] = {
      {.url = CLUSTER, .request = &acquire},
      {.wait = DEMOTED, .until_ms = 30},
      {.sent = "INFO, acquire, " WAITS ", INFO, acquire, INFO, " WAITS, .stalls = "?*"}},
-    {"or of a failover",
+    {"a request that will not wait announces no wait",
+     {.url = SERVER, .request = &reacquire, .hurries = true},
+     {.wait = DEMOTED, .until_ms = 30},
+     {.first_error = "* refused WAIT: *"}},
+    {"a write is also repeated if WAIT tells of a failover",
      {.url = CLUSTER, .request = &renewal},
      {.wait = "-UNBLOCKED now"},
      {.ms = 9900,
@@ -431,7 +456,7 @@ static void play(const struct scenario *it) {
     static struct store_event event;
     struct store_lock *lock = open_lock(it->client.url, &it->servers);
     struct request request = *it->client.request;
-    int slack_ms = it->end.ms < 1000 ? 100 : 400;
+    int slack_ms = it->end.slack_ms ? it->end.slack_ms : it->end.ms < 1000 ? 100 : 400;
     bool has_ended;
 
     options.counts_replicas = !it->client.min_replicas;
@@ -444,6 +469,8 @@ static void play(const struct scenario *it) {
     has_ended = run_store(it->end.ms + slack_ms, &event);
     if (!check(has_ended && elapsed_ms() >= it->end.ms && has_expected_outcome(it, &event) &&
                    matches(seen.sent, it->end.sent ? it->end.sent : "*") &&
+                   matches(seen.first_error.text,
+                           it->end.first_error ? it->end.first_error : "*") &&
                    matches(seen.log, it->end.log ? it->end.log : "*") &&
                    matches(seen.stalls, it->end.stalls ? it->end.stalls : "") &&
                    matches(store->unchecked.text, it->end.warning ? it->end.warning : ""),

@@ -31,8 +31,9 @@ struct fake_sentinel {
 
 /* With all fields 0, everything is healthy. Other clients write all the time. */
 struct servers {
-    int lag_ms[2];                                    /* of each replica */
-    const char *script, *touch, *wait, *info, *slots; /* if not NULL: the reply, as one line */
+    int lag_ms[2]; /* of each replica */
+    const char *script, *touch, *wait, *info, *slots,
+        *select;        /* if not NULL: the reply, as one line */
     const char *holder; /* after a script; NULL: the request's token */
     int expires_ms;     /* if not 0: when the lease ends, whatever a script asks for */
     bool says_no;       /* the verdict of each script */
@@ -56,6 +57,7 @@ static struct {
      * dots stand for repetitions. Commands that only identify a server are left out. */
     char sent[TEXT_BYTES], last[64];
     char log[TEXT_BYTES], stalls[TEXT_BYTES]; /* the lines for `wire_log` and for `on_stall` */
+    struct error first_error;                 /* why the first attempt has failed, or empty */
 } seen;
 
 __attribute__((format(printf, 2, 3))) static void append(char *text, const char *format, ...) {
@@ -72,7 +74,7 @@ static inline bool matches(const char *text, const char *pattern) {
 }
 
 static inline void forget_seen(void) {
-    *seen.sent = *seen.last = *seen.log = *seen.stalls = '\0';
+    *seen.sent = *seen.last = *seen.log = *seen.stalls = *seen.first_error.text = '\0';
 }
 
 /* ---- replies ---- */
@@ -174,7 +176,8 @@ static void reply_to_wait(char *reply, const struct command *command) {
 
 static void reply_as_primary(char *reply, const struct command *command) {
     const char *text = command->text;
-    const char *given = command->is_script                      ? servers.script
+    const char *given = text_begins(text, "SELECT")             ? servers.select
+                        : command->is_script                    ? servers.script
                         : text_begins(text, "TOUCH")            ? servers.touch
                         : text_begins(text, "WAIT")             ? servers.wait
                         : text_begins(text, "INFO replication") ? servers.info
@@ -304,6 +307,8 @@ static inline bool run_store(int span_ms, struct store_event *out) {
         stpcpy(out->answer.whose, "left over");
         if (store_next(store, out))
             return true;
+        if (!*seen.first_error.text)
+            seen.first_error = store->last_error;
         store_before_sleep(store, &pollset);
     }
     return false;

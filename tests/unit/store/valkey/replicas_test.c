@@ -140,12 +140,40 @@ static void test_one_server(void) {
           "once one server has reported a replica, only INFO counts them");
 }
 
+/* During a slot migration, WAIT may have no write to cover but that of prolong.lua. */
+static void test_which_renewals_always_write(void) {
+    static const struct {
+        const char *title, *url, *id;
+        enum request_kind kind;
+        bool writes;
+    } cases[] = {{"a renewal that waits for replicas writes even to a key that lasts long enough",
+                  CLUSTER, "1", REQ_RENEW, true},
+                 {"another does not", SERVER, "1", REQ_RENEW, false},
+                 {"unless it comes from another process than the holder", SERVER, NULL, REQ_RENEW,
+                  true},
+                 {"or is a reset", SERVER, "1", REQ_RESET, true}};
+    static struct arguments args;
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct valkey_lock *lock = (struct valkey_lock *)open_lock(cases[i].url, NULL);
+
+        lock->request = (struct request){.kind = cases[i].kind,
+                                         .token = "ours",
+                                         .id = cases[i].id,
+                                         .ttl_ms = HOUR_MS};
+        lock->inflight.stages.at = STAGE_MARKER;
+        valkey_write_arguments(lock, PROLONG, &args);
+        check(matches(args.all[ARG_HOW - 1], "*touch*") == cases[i].writes, "%s", cases[i].title);
+    }
+}
+
 int main(void) {
     test_requests_in_a_row();
     test_when_a_replica_was_missed();
     test_objection_is_remembered();
     test_refused_wait();
     test_one_server();
+    test_which_renewals_always_write();
     store_close(store);
     return check_done();
 }
