@@ -3,6 +3,7 @@
 
 load ../lib/helpers
 load ../lib/queues
+load ../lib/crowds
 
 setup_file() { start_store valkey; }
 
@@ -28,4 +29,15 @@ days_left() { echo $(($(cli ttl "$(beside "$K" fence)") / 86400)); }
     cli expire "$(beside "$K" fence)" 86400
     gives 0 run "$K" -- true
     (($(days_left) > 10000))
+}
+
+@test "a serial is kept from its grant on, also by a holder that reclaims it" {
+    own_server
+    start_holder --serial 42
+    (($(days_left) > 10000))
+    stop_server
+    start_again
+    until_true 30 is_held "$K"
+    (($(days_left) > 10000))
+    finish_holder
 }
