@@ -131,6 +131,24 @@ child_was_stopped() {
     has err 'lock-guard was killed'
 }
 
+# A tracer holds the main process at its exit, as a busy machine does by chance.
+@test "the warning after kill -9 is printed even if the guard acts before vlock has died" {
+    need_attach
+    start_run_with_child
+    find_python
+    "$PYTHON" -c 'import ctypes, os, signal, sys
+PTRACE_SEIZE, PTRACE_O_TRACEEXIT = 0x4206, 0x40
+pid = int(sys.argv[1])
+assert ctypes.CDLL(None).ptrace(*map(ctypes.c_long, (PTRACE_SEIZE, pid, 0, PTRACE_O_TRACEEXIT))) == 0
+os.kill(pid, signal.SIGKILL)
+signal.pause()' "$MAIN" 3>&- &
+    tracer=$!
+    until_true 30 is_free "$K"
+    has err 'vlock was killed'
+    kill "$tracer"
+    child_was_stopped 137 stopped
+}
+
 @test "--wait-children with --reenter waits under the lock of an outer run, or of a token" {
     WRAPPER="$VLOCK_BIN run $K --" start_run_with_child --reenter
     finish_child_and_expect 0
