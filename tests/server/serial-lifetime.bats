@@ -40,4 +40,5 @@ days_left() { echo $(($(cli ttl "$(beside "$K" fence)") / 86400)); }
     until_true 30 is_held "$K"
     (($(days_left) > 10000))
     finish_holder
+    ends 0 "${WAITER[H]}"
 }
