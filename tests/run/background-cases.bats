@@ -284,7 +284,8 @@ print(os.getpid(), file=open("server.pid", "w"), flush=True); time.sleep(1000)' 
 @test "a release that is process 1 of a step's container does not wait for that step for good" {
     unshare -pf --mount-proc true 2>/dev/null || skip 'no namespaces can be made here'
     "$VLOCK_BIN" acquire -t 10m --token-file token "$K"
-    supervised "$VLOCK_BIN" run --token-file token "$K" -- \
+    # The release exits between the step's TERM and CONT. The leak check would stop it with SIGSTOP, which CONT cancels.
+    supervised "$VLOCK_BIN" run --token-file token "$K" -- env ASAN_OPTIONS="${ASAN_OPTIONS-}:detect_leaks=0" \
         unshare -pf --kill-child --mount-proc "$VLOCK_BIN" release --token-file token "$K"
     ends 79 "$MAIN"
 }
