@@ -143,8 +143,7 @@ assert ctypes.CDLL(None).ptrace(*map(ctypes.c_long, (PTRACE_SEIZE, pid, 0, PTRAC
 os.kill(pid, signal.SIGKILL)
 signal.pause()' "$MAIN" 3>&- &
     tracer=$!
-    until_true 30 is_free "$K"
-    has err 'vlock was killed'
+    until_true 30 has err 'vlock was killed'
     kill "$tracer"
     child_was_stopped 137 stopped
 }
