@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 #include "conf/options.h"
-#include "proc/child.h"
+#include "proc/child/child.h"
 
 struct command {
     const char *name;

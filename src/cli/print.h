@@ -16,7 +16,7 @@
 
 #include "base/memory.h"
 #include "base/outcome.h"
-#include "proc/child.h"
+#include "proc/child/child.h"
 
 struct print {
     FILE *to;

@@ -9,7 +9,7 @@
 #include <sys/signalfd.h>
 
 #include "base/loop.h"
-#include "proc/child.h"
+#include "proc/child/child.h"
 
 struct interrupt {
     int signo; /* the signal that ended the wait, or 0 if no signal did */

@@ -9,8 +9,8 @@
 #include "base/message.h"
 #include "conf/connect.h"
 #include "lock/set.h"
-#include "proc/guard.h"
-#include "proc/tree.h"
+#include "proc/guard/guard.h"
+#include "proc/tree/tree.h"
 #include "supervise/failure.h"
 
 struct cleanup {

@@ -15,7 +15,7 @@
 #include "base/loop.h"
 #include "base/message.h"
 #include "lock/set.h"
-#include "proc/guard.h"
+#include "proc/guard/guard.h"
 
 /* Returns the deadline for the release: `ends_ms`, the end of the lease, but between half a second
  * and a minute from now. */

@@ -58,7 +58,7 @@ SUITES = [
     (r"session/", "session-steps wait-free wait-free@valkey session-grace session session-faults stalled-replicas"),
     (r"keeper/", "keeper-ends keeper-stop step-release keepalive unless-done stopped slow-names"),
     (r"proc/cron|acquire/(progress|wait)", "cron-waits progress"),
-    (r"proc/(kind|tree)|supervise/(background|treatment)",
+    (r"proc/tree|supervise/(background|treatment)",
      "background-cases kinds background daemons wait-children supervise-tree namesake no-proc unkillable"),
     (r"proc/(guard|child)|supervise/relay",
      "background-cases cancel background signals shell-signals supervise-signals early-signals crash guard terminal"),

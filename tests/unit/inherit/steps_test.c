@@ -5,7 +5,7 @@
 #include <limits.h>
 
 #include "check.h"
-#include "proc/guard.h"
+#include "proc/guard/guard.h"
 
 #define MUTEX   ROSTER_RUNS /* the byte by which releases take turns */
 #define LAST_ID (STEP_ID_LIMIT - 1)

@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "check.h"
-#include "proc/guard_internal.h"
+#include "proc/guard/internal.h"
 #include "still_clock.h"
 
 enum { SENDER = 7001, OTHER = 7002 };

@@ -14,8 +14,8 @@
 #include "base/clock.h"
 #include "base/procfile.h"
 #include "check.h"
-#include "proc/guard_internal.h"
-#include "proc/tree_internal.h"
+#include "proc/guard/internal.h"
+#include "proc/tree/internal.h"
 #include "still_clock.h"
 
 #define ROWS(table) (sizeof(table) / sizeof *(table))

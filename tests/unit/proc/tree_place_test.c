@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
-#include "proc/tree_internal.h"
+#include "proc/tree/internal.h"
 #include "proc/tree_test.h"
 
 static struct tree tree;

@@ -19,7 +19,7 @@
 
 #include "base/clock.h"
 #include "check.h"
-#include "proc/tree.h"
+#include "proc/tree/tree.h"
 
 #define STAGE_LONG_S 900 /* more than any test needs on a slow machine */
 

@@ -1,10 +1,10 @@
-/* child_internal.h - what child.c, child_path.c and child_failure.c share. */
+/* internal.h - what child.c, path.c and failure.c share. */
 #ifndef VLOCK_PROC_CHILD_INTERNAL_H
 #define VLOCK_PROC_CHILD_INTERNAL_H
 
 #include <stdbool.h>
 
-#include "proc/child.h"
+#include "proc/child/child.h"
 
 enum { CHILD_FILE_BYTES = 4096 + 256 };
 

@@ -1,4 +1,4 @@
-/* tree_find.c - opens /proc, checks that it belongs to our pid namespace, and chooses how to list
+/* find.c - opens /proc, checks that it belongs to our pid namespace, and chooses how to list
  * children. */
 #include <errno.h>
 #include <fcntl.h>
@@ -10,7 +10,7 @@
 
 #include "base/file.h"
 #include "base/text.h"
-#include "proc/tree_internal.h"
+#include "proc/tree/internal.h"
 
 #define PROC_MAGIC 0x9fa0 /* PROC_SUPER_MAGIC of linux/magic.h, which musl does not have */
 

@@ -1,12 +1,12 @@
 /* kind.h - tells the work of a job from what the job has started in order to outlive it.
  *
- * tree_facts.c reads the facts of a process, kind_of() turns them into a kind, and
+ * facts.c reads the facts of a process, kind_of() turns them into a kind, and
  * supervise/treatment.h says what each kind gets. kind_of() makes no system call.
  *
  * Some processes cannot be told apart, such as a leader's worker and a deployed server with the
  * same streams. A further fact that helps one of them usually harms the other. */
-#ifndef VLOCK_PROC_KIND_H
-#define VLOCK_PROC_KIND_H
+#ifndef VLOCK_PROC_TREE_KIND_H
+#define VLOCK_PROC_TREE_KIND_H
 
 #include <stdbool.h>
 

@@ -1,4 +1,4 @@
-/* tree_targets_test.c - which orphans get a signal from us, and that each gets it once. */
+/* targets_test.c - which orphans get a signal from us, and that each gets it once. */
 #include "proc/job_test.h"
 
 enum { NO_GROUP = -1 };

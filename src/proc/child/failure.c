@@ -1,4 +1,4 @@
-/* child_failure.c - why a command could not be run. Only called after a failure. */
+/* failure.c - why a command could not be run. Only called after a failure. */
 #include <elf.h>
 #include <errno.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 
 #include "base/file.h"
 #include "base/progname.h"
-#include "proc/child_internal.h"
+#include "proc/child/internal.h"
 
 enum { HEAD_BYTES = 4096, LOADER_BYTES = 256 };
 

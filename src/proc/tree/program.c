@@ -1,4 +1,4 @@
-/* tree_program.c - checks whether a process runs our own executable. Its name alone does not prove
+/* program.c - checks whether a process runs our own executable. Its name alone does not prove
  * that. */
 #include <fcntl.h>
 #include <string.h>
@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "install_name.h"
-#include "proc/tree_internal.h"
+#include "proc/tree/internal.h"
 
 /* Adds the device and inode of a file to those of our own program. */
 static void add_own_executable(struct tree *tree, int dir, const char *path) {

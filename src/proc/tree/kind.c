@@ -1,5 +1,5 @@
 /* kind.c - classifies a descendant of the command by its facts. */
-#include "proc/kind.h"
+#include "proc/tree/kind.h"
 
 /* An output that cannot be seen, such as another user's, counts as the run's here. */
 static enum kind kind_in_session_of_job(const struct process_facts *facts) {

@@ -4,8 +4,8 @@
  * signals, the closed descriptors and the limit of core files that vlock was started with.
  * child_save_startup_state() saves them and sets what vlock itself needs, so it must come first in
  * main(). */
-#ifndef VLOCK_PROC_CHILD_H
-#define VLOCK_PROC_CHILD_H
+#ifndef VLOCK_PROC_CHILD_CHILD_H
+#define VLOCK_PROC_CHILD_CHILD_H
 
 #include <signal.h>
 #include <stdbool.h>

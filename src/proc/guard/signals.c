@@ -1,4 +1,4 @@
-/* guard_signals.c - which of the signals that vlock gets must be sent to the command.
+/* signals.c - which of the signals that vlock gets must be sent to the command.
  *
  * A signal that reaches the main process is meant for the command. If it was sent to the whole
  * process group, the command has it already and would get it twice. A receiver cannot see which
@@ -31,7 +31,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "proc/guard_internal.h"
+#include "proc/guard/internal.h"
 
 enum {
     MAX_LISTENER_POLLS = 100, /* the most 1 ms waits for the signal listener, per signal */

@@ -1,8 +1,8 @@
-/* child_path.c - goes through PATH for a command name without a slash. */
+/* path.c - goes through PATH for a command name without a slash. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "proc/child_internal.h"
+#include "proc/child/internal.h"
 
 const char *child_search_path(void) {
     const char *path = getenv("PATH");

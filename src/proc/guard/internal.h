@@ -1,13 +1,13 @@
-/* guard_internal.h - types and functions that guard*.c share.
+/* internal.h - types and functions that the files of this folder share.
  *
- * guard_main_process.c runs in the main process and forks the guard. guard.c runs in the guard, and
- * guard_signals.c decides which signals the guard forwards. guard_listener.c is the signal
- * listener, a process that records the signals sent to the process group. guard_shared.c has the
+ * main_process.c runs in the main process and forks the guard. guard.c runs in the guard, and
+ * signals.c decides which signals the guard forwards. listener.c is the signal
+ * listener, a process that records the signals sent to the process group. shared.c has the
  * queues between the three. */
 #ifndef VLOCK_PROC_GUARD_INTERNAL_H
 #define VLOCK_PROC_GUARD_INTERNAL_H
 
-#include "proc/guard.h"
+#include "proc/guard/guard.h"
 
 enum {
     STDERR_RING_BYTES = 8192, /* the size of stderr_ring; must be a power of two */
@@ -69,7 +69,7 @@ struct shared {
 };
 
 /* Counts how often the guard or the signal listener has received one signal from one sender.
- * guard_signals.c matches these deliveries with those to the main process, to tell whether the
+ * signals.c matches these deliveries with those to the main process, to tell whether the
  * whole process group was signalled. */
 struct sender_count {
     pid_t sender;

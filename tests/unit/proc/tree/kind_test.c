@@ -1,5 +1,5 @@
 /* kind_test.c - the kind of a process, for the facts that real programs have. */
-#include "proc/kind.h"
+#include "proc/tree/kind.h"
 
 #include "check.h"
 

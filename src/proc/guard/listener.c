@@ -1,5 +1,5 @@
-/* guard_listener.c - the signal listener (lock-ear in ps): a process in the main process's group
- * that only records the signals it receives. From them, guard_signals.c learns which signals were
+/* listener.c - the signal listener (lock-ear in ps): a process in the main process's group
+ * that only records the signals it receives. From them, signals.c learns which signals were
  * sent to the whole group. */
 #include <poll.h>
 #include <sys/prctl.h>
@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "proc/guard_internal.h"
+#include "proc/guard/internal.h"
 
 /* Queues each received signal for the guard, until killed. The caller has blocked all signals. */
 _Noreturn static void signal_listener_main(struct shared *shared, const sigset_t *taken,

@@ -1,4 +1,4 @@
-/* tree_tag.c - makes this process a child subreaper or, where the kernel refuses that, tags the
+/* tag.c - makes this process a child subreaper or, where the kernel refuses that, tags the
  * processes that it starts, so that they can be recognized once they have lost their parents.
  *
  * The tag is a number that no other run has. A process inherits it in two places, because either
@@ -26,7 +26,7 @@
 #include "base/file.h"
 #include "base/procfile.h"
 #include "base/text.h"
-#include "proc/tree_internal.h"
+#include "proc/tree/internal.h"
 
 #define VARIABLE "LOCK_GUARD_"
 

@@ -1,5 +1,5 @@
 /* child.c - starts, signals and reaps the command. */
-#include "proc/child_internal.h"
+#include "proc/child/internal.h"
 
 #include <errno.h>
 #include <fcntl.h>

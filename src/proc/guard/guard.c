@@ -1,6 +1,6 @@
 /* guard.c - the code of the guard: its start-up, job control, and its communication with the main
  * process. */
-#include "proc/guard.h"
+#include "proc/guard/guard.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -16,7 +16,7 @@
 
 #include "base/clock.h"
 #include "base/procfile.h"
-#include "proc/guard_internal.h"
+#include "proc/guard/internal.h"
 #include "proc/kernel.h"
 #include "proc/process.h"
 
