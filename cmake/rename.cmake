@@ -21,7 +21,7 @@ set(sources_root "${CMAKE_BINARY_DIR}/renamed")
 set(stored_texts PAUSING)
 
 function(rename_sources)
-    file(READ "${CMAKE_SOURCE_DIR}/src/conf/options.h" commands)
+    file(READ "${CMAKE_SOURCE_DIR}/src/conf/options/options.h" commands)
     string(REGEX MATCH "#define COMMANDS\\(X\\)([^\n]*\\\\\n)*[^\n]*" commands "${commands}")
     string(REGEX MATCHALL "X\\([A-Z]+\\)" commands "${commands}")
     list(TRANSFORM commands REPLACE "X\\((.*)\\)" "\\1")

@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-#include "conf/options.h"
+#include "conf/options/options.h"
 #include "proc/child/child.h"
 
 struct command {

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "conf/address.h"
+#include "conf/address/address.h"
 
 static const char *query_value_or(const struct address *url, enum option option,
                                   const char *common) {

@@ -1,6 +1,6 @@
 /* command_env.h - the environment of a command that runs under a lock: the variables of
  * inherited.h, and the settings of the store, so that a vlock in the command finds the same lock.
- * A login from a file or from options stays with its store: see conf/config.h. */
+ * A login from a file or from options stays with its store: see conf/files/config.h. */
 #ifndef VLOCK_INHERIT_COMMAND_ENV_H
 #define VLOCK_INHERIT_COMMAND_ENV_H
 

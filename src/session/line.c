@@ -8,9 +8,9 @@
 #include "base/duration.h"
 #include "base/text.h"
 #include "base/textfile.h"
-#include "conf/conflicts.h"
-#include "conf/hints.h"
-#include "conf/options.h"
+#include "conf/options/conflicts.h"
+#include "conf/options/hints.h"
+#include "conf/options/options.h"
 #include "conf/settings.h"
 #include "session/internal.h"
 

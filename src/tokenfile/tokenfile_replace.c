@@ -7,7 +7,7 @@
 
 #include "base/rename_new.h"
 #include "base/text.h"
-#include "conf/address.h"
+#include "conf/address/address.h"
 #include "tokenfile/tokenfile_internal.h"
 
 enum outcome tokenfile_explain_unwritable(const char *path, int error, struct error *why) {

@@ -8,7 +8,7 @@
 #include <hiredis/hiredis.h>
 #include <stdbool.h>
 
-#include "conf/address.h"
+#include "conf/address/address.h"
 #include "conf/connect.h"
 
 enum { HELLO_WORDS = 7, HELLO_COMMANDS = 2 };

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "conf/address.h"
+#include "conf/address/address.h"
 #include "conf/connect.h"
 #include "lock/last_result.h"
 #include "lock/lock_poll.h"

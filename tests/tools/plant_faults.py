@@ -52,7 +52,7 @@ SUITES = [
      "private-directory step-outages unsure-requests tokens keeper-stop keepalive background-cases background"),
     (r"cli/context/", "no-store token-rules empty-token mistakes keeper-stop tokens step-outages slow-names"),
     (r"cli/acquire/result", "early-tries periods schedules"),
-    (r"conf/(option|conflicts)|cli/acquire/", "repeated-options mistakes token-rules no-store pairs input"),
+    (r"conf/options/|cli/acquire/", "repeated-options mistakes token-rules no-store pairs input"),
     (r"conf/(login|connect)", "nested-logins nested-own-login topology-settings logins stalled-replicas slow-names"),
     (r"conf/", "nested-logins nested-own-login no-store topology-settings logins config map"),
     (r"session/", "session-steps wait-free wait-free@valkey session-grace session session-faults stalled-replicas"),

@@ -15,7 +15,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "conf/address.h"
+#include "conf/address/address.h"
 #include "conf/connect.h"
 #include "lock/lock_poll.h"
 #include "lock/token.h"

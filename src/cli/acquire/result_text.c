@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/duration.h"
 #include "cli/acquire/result.h"
-#include "conf/conflicts.h"
+#include "conf/options/conflicts.h"
 #include "lock/token.h"
 
 #define NO_UPGRADE "this command or its shell has a share of that lock, which cannot be upgraded; "

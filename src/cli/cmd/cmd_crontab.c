@@ -16,7 +16,7 @@
 #include "cli/crontab/directives.h"
 #include "cli/crontab/setup.h"
 #include "cli/print.h"
-#include "conf/conflicts.h"
+#include "conf/options/conflicts.h"
 
 /* Returns true if `file` is /etc/crontab or is in /etc/cron.d. Resolves only the directory, because
  * the file itself may be a symbolic link to somewhere else. Compares only the end of the path, so

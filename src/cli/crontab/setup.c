@@ -13,7 +13,7 @@
 #include "base/memory.h"
 #include "base/shelltext.h"
 #include "base/text.h"
-#include "conf/config.h"
+#include "conf/files/config.h"
 #include "conf/settings.h"
 
 /* The caller's settings, reduced to those that a cron job will also have. */

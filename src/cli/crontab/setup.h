@@ -12,8 +12,8 @@
 #include "base/message.h"
 #include "base/username.h"
 #include "cli/crontab/convert.h"
-#include "conf/address.h"
-#include "conf/options.h"
+#include "conf/address/address.h"
+#include "conf/options/options.h"
 
 struct crontab_setup {
     struct crontab_params params; /* the caller sets the fields that are not about the store */

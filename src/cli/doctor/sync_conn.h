@@ -7,7 +7,7 @@
 
 #include "base/loop.h"
 #include "base/outcome.h"
-#include "conf/address.h"
+#include "conf/address/address.h"
 #include "conf/connect.h"
 #include "wire/hello.h"
 

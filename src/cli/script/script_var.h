@@ -16,7 +16,7 @@
 
 #include "base/outcome.h"
 #include "cli/script/shell.h"
-#include "conf/options.h"
+#include "conf/options/options.h"
 
 #define SCRIPT_VAR_NAME "VLOCK_SCRIPT"
 

@@ -26,7 +26,7 @@
 #include "base/loop.h"
 #include "base/outcome.h"
 #include "base/table.h"
-#include "conf/address.h"
+#include "conf/address/address.h"
 #include "conf/connect.h"
 #include "lock/holder.h"
 #include "store/store.h"

@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "base/text.h"
-#include "conf/map.h"
+#include "conf/address/map.h"
 
 enum { MAX_PORT = 65535 };
 

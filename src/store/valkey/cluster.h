@@ -19,7 +19,7 @@
 #include <stdint.h>
 
 #include "base/outcome.h"
-#include "conf/address.h"
+#include "conf/address/address.h"
 #include "conf/connect.h"
 
 enum { CLUSTER_SLOTS = 16384 };

@@ -19,7 +19,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "conf/address.h"
+#include "conf/address/address.h"
 
 enum sentinel_state {
     SENTINEL_ASKED,    /* it has not answered the latest query yet */

@@ -1,4 +1,4 @@
-#include "conf/address.h"
+#include "conf/address/address.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -2,7 +2,7 @@
  *
  *   - a file that is refused is told with its name, and with 78;
  *   - of one that is accepted, each value is good, and none is there twice. */
-#include "conf/config.h"
+#include "conf/files/config.h"
 
 #include <string.h>
 

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "check.h"
-#include "conf/config.h"
+#include "conf/files/config.h"
 
 /* The test's directory, by an absolute path that is the same on each machine. */
 #define DIR_PATH "/proc/self/cwd"

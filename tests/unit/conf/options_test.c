@@ -1,5 +1,5 @@
 /* How a command line is sorted out, and which word is close to which. */
-#include "conf/options.h"
+#include "conf/options/options.h"
 
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* refusals_test.c - which stores, names and options are refused, and with which advice. */
-#include "conf/conflicts.h"
 #include "conf/invocation.h"
+#include "conf/options/conflicts.h"
 #include "conf/plural.h"
 
 static const struct test_file files[] = {{"good", "url = local:\n[profile p]\nprefix = p\n"},

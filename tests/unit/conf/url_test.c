@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "conf/address.h"
+#include "conf/address/address.h"
 
 static const char *wrong;
 

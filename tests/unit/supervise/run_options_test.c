@@ -6,8 +6,8 @@
 
 #include "base/clock.h"
 #include "check.h"
-#include "conf/conflicts.h"
-#include "conf/hints.h"
+#include "conf/options/conflicts.h"
+#include "conf/options/hints.h"
 #include "store/store.h"
 
 enum { MOST_WORDS = 24 };

@@ -15,7 +15,7 @@
 
 #include "base/clock.h"
 #include "check.h"
-#include "conf/address.h"
+#include "conf/address/address.h"
 #include "conf/connect.h"
 #include "lock/lock_poll.h"
 #include "store/local/record.h"

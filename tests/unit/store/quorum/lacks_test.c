@@ -1,7 +1,7 @@
 /* lacks_test.c - store_begin() refuses what a quorum cannot do, and asks no member. */
 #include "base/clock.h"
 #include "check.h"
-#include "conf/address.h"
+#include "conf/address/address.h"
 #include "conf/connect.h"
 #include "store/store.h"
 

@@ -1,11 +1,11 @@
 /* map.c - parses and applies --map-address pairs, and merges the maps of all sources. */
-#include "conf/map.h"
+#include "conf/address/map.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 
-#include "conf/address_parts.h"
+#include "conf/address/parts.h"
 
 #define SEPARATORS ADDRESS_WHITESPACE ","
 

@@ -1,5 +1,5 @@
 /* options.c - parses the command line. */
-#include "conf/options.h"
+#include "conf/options/options.h"
 
 #include <stdint.h>
 #include <stdio.h>
@@ -10,8 +10,8 @@
 #include "base/duration.h"
 #include "base/limits.h"
 #include "base/text.h"
-#include "conf/conflicts.h"
-#include "conf/hints.h"
+#include "conf/options/conflicts.h"
+#include "conf/options/hints.h"
 #include "proc/child/child.h"
 
 void options_display_name(const struct options *options, enum option option,

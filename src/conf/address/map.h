@@ -4,12 +4,12 @@
  * A map is a string of FROM=TO pairs, separated by whitespace or commas. Each side is HOST or
  * HOST:PORT, as in a URL. A FROM with a port takes precedence over one without; otherwise the last
  * matching pair wins. A TO without a port keeps the announced port. A TO is not mapped again. */
-#ifndef VLOCK_CONF_MAP_H
-#define VLOCK_CONF_MAP_H
+#ifndef VLOCK_CONF_ADDRESS_MAP_H
+#define VLOCK_CONF_ADDRESS_MAP_H
 
 #include <stdbool.h>
 
-#include "conf/address.h"
+#include "conf/address/address.h"
 #include "conf/settings.h"
 
 /* Returns the first invalid pair in `map` and sets *length to its length. Returns NULL if the map

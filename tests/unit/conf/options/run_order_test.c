@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "check.h"
-#include "conf/options.h"
+#include "conf/options/options.h"
 #include "fuzz.h"
 
 enum { ROUNDS = 20000, MAX_WORDS = 64, TEXT_BYTES = 2048 };

@@ -4,8 +4,8 @@
  *
  * The parser, `vlock help` and the shell completions use the table. CONTRIBUTING.md has the steps
  * to add an option. */
-#ifndef VLOCK_CONF_OPTIONS_H
-#define VLOCK_CONF_OPTIONS_H
+#ifndef VLOCK_CONF_OPTIONS_OPTIONS_H
+#define VLOCK_CONF_OPTIONS_OPTIONS_H
 
 #include <stdbool.h>
 #include <stddef.h>

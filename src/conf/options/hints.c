@@ -1,5 +1,5 @@
 /* hints.c - advice about unknown options. */
-#include "conf/hints.h"
+#include "conf/options/hints.h"
 
 #include <stdbool.h>
 #include <stdio.h>

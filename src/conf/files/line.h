@@ -1,14 +1,14 @@
-/* config_line.h - reads one line of a configuration file, in the forms that vlock.conf(5) lists.
+/* line.h - reads one line of a configuration file, in the forms that vlock.conf(5) lists.
  *
  * A form that can mean only one thing is read like `key = value`. A form that a shell, an env file
  * and YAML would not read alike is refused, because a wrong guess may name another lock.
  *
  * Existing files rely on one rule: after the exact key and a '=', a valid value counts as it
  * stands, unless it begins and ends with the same quote. So `note = "a" # b` has no comment. */
-#ifndef VLOCK_CONF_CONFIG_LINE_H
-#define VLOCK_CONF_CONFIG_LINE_H
+#ifndef VLOCK_CONF_FILES_LINE_H
+#define VLOCK_CONF_FILES_LINE_H
 
-#include "conf/options.h"
+#include "conf/options/options.h"
 
 struct config_line {
     enum option option; /* the key, or OPTIONS for a [profile] header */

@@ -1,5 +1,5 @@
 /* address.c - parses the URL of a store: a server, a socket or a directory. */
-#include "conf/address.h"
+#include "conf/address/address.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,8 +8,8 @@
 #include <sys/un.h>
 
 #include "base/text.h"
-#include "conf/address_parts.h"
-#include "conf/map.h"
+#include "conf/address/map.h"
+#include "conf/address/parts.h"
 
 enum { GUESS_BYTES = 256 };
 

@@ -1,9 +1,9 @@
-/* address_quorum.c - reads several URLs as the members of a quorum. */
+/* quorum.c - reads several URLs as the members of a quorum. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "conf/address_parts.h"
+#include "conf/address/parts.h"
 
 /* Returns FAILED with exit status 78. The message never quotes the list of URLs, which may contain
  * passwords. */

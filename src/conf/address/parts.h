@@ -1,4 +1,4 @@
-/* address_parts.h - parsers for the parts of a store's URL, private to the address*.c files.
+/* parts.h - parsers for the parts of a store's URL, private to this folder.
  *
  * Each address_read_ function validates one part and decodes it into the parser's `out`. If the
  * part is invalid, it returns FAILED with exit status 78, with a message that omits anything that
@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <string.h>
 
-#include "conf/address.h"
+#include "conf/address/address.h"
 
 #define ADDRESS_WHITESPACE     " \t\r\n\v\f"
 #define ADDRESS_ADVICE_CLUSTER "; for the nodes of a cluster, write valkey[s]+cluster://HOST,HOST"

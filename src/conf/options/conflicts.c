@@ -1,5 +1,5 @@
 /* conflicts.c - the table of the options that exclude each other. */
-#include "conf/conflicts.h"
+#include "conf/options/conflicts.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* map_test.c - which FROM=TO pair of --map-address applies to an address, and which values are
  * invalid. */
-#include "conf/map.h"
+#include "conf/address/map.h"
 
 #include <stdio.h>
 #include <string.h>

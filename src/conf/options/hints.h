@@ -1,10 +1,10 @@
 /* hints.h - suggestions for an unknown option, or for a command line written for another tool:
  * vlock's equivalent, or the option that was probably meant. Used only after parsing has failed. */
-#ifndef VLOCK_CONF_HINTS_H
-#define VLOCK_CONF_HINTS_H
+#ifndef VLOCK_CONF_OPTIONS_HINTS_H
+#define VLOCK_CONF_OPTIONS_HINTS_H
 
 #include "base/outcome.h"
-#include "conf/options.h"
+#include "conf/options/options.h"
 
 #define HINT_NO_NAME "if NAME is missing, write vlock run NAME -- CMD"
 #define HINT_NO_HOST "'-h' prints the help, and takes no host: use -u valkey://HOST, or --help"

@@ -7,7 +7,7 @@
  *     local:    local:/dir
  *     URL URL URL                                 a quorum: 3, 5 or 7 plain servers or sockets
  *
- * Every URL except local: may end with a query string in redis-py's format (address_query.c).
+ * Every URL except local: may end with a query string in redis-py's format (query.c).
  *
  * User and password are percent-decoded; the last '@' before the path ends them. The password is
  * stored only in `password`: neither `display` nor any message contains it. They also omit a
@@ -15,15 +15,15 @@
  *
  * `display` is canonical: URLs of the same store give the same text, regardless of how their
  * scheme, port and slashes are written and of the order of their hosts. */
-#ifndef VLOCK_CONF_ADDRESS_H
-#define VLOCK_CONF_ADDRESS_H
+#ifndef VLOCK_CONF_ADDRESS_ADDRESS_H
+#define VLOCK_CONF_ADDRESS_ADDRESS_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "base/outcome.h"
-#include "conf/options.h"
+#include "conf/options/options.h"
 
 enum { ADDRESS_URL_BYTES = 4608, ADDRESS_HOSTS = 9, ADDRESS_MEMBERS = 7 };
 enum { PASSWORD_MAX_BYTES = 16384 };

@@ -1,4 +1,4 @@
-/* address_query.c - parses a URL's query string, whose parameters are those of redis-py's
+/* query.c - parses a URL's query string, whose parameters are those of redis-py's
  * from_url().
  *
  * Python programs and vlock often read their URL from the same variable. So each parameter either
@@ -9,7 +9,7 @@
 
 #include "base/duration.h"
 #include "base/text.h"
-#include "conf/address_parts.h"
+#include "conf/address/parts.h"
 
 enum { NAME_BYTES = 32, REASON_BYTES = 256 };
 

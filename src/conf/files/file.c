@@ -1,4 +1,4 @@
-/* config_file.c - reads one configuration file. */
+/* file.c - reads one configuration file. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
@@ -10,9 +10,9 @@
 #include "base/file.h"
 #include "base/text.h"
 #include "base/textfile.h"
-#include "conf/address.h"
-#include "conf/config.h"
-#include "conf/config_line.h"
+#include "conf/address/address.h"
+#include "conf/files/config.h"
+#include "conf/files/line.h"
 #include "conf/stray.h"
 
 struct file_parser {

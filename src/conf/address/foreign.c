@@ -1,11 +1,11 @@
-/* address_foreign.c - recognizes Sentinel and cluster URLs in the syntax of other client libraries.
+/* foreign.c - recognizes Sentinel and cluster URLs in the syntax of other client libraries.
  *
  * vlock does not accept such URLs, because the libraries disagree about whose credentials they
  * contain and where the database number goes. It only suggests its own syntax. */
 #include <stdio.h>
 #include <strings.h>
 
-#include "conf/address_parts.h"
+#include "conf/address/parts.h"
 
 /* Returns true if `text` contains one of `words`, ignoring case. With `at_parameter_start`, the
  * word must be at the start of a parameter name. */

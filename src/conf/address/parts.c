@@ -1,5 +1,5 @@
-/* address_parts.c - parses the parts of a URL, and says what is wrong with one. */
-#include "conf/address_parts.h"
+/* parts.c - parses the parts of a URL, and says what is wrong with one. */
+#include "conf/address/parts.h"
 
 #include <arpa/inet.h>
 #include <limits.h>

@@ -1,6 +1,6 @@
 /* outer_login_test.c - which login a nested vlock uses: its own, or that of the run around it. */
+#include "conf/address/map.h"
 #include "conf/invocation.h"
-#include "conf/map.h"
 
 #define SERVER    "valkeys://a"
 #define OWN(file) " status --config " DIR_PATH "/" file
