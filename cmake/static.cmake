@@ -22,7 +22,7 @@ if(PKG_CONFIG_FOUND)
 endif()
 
 add_executable(vlock-static EXCLUDE_FROM_ALL "${sources_root}/src/main.c"
-    "${sources_root}/src/wire/lookup.c" "${sources_root}/src/wire/openssl.c")
+    "${sources_root}/src/wire/lookup.c" "${sources_root}/src/wire/tls/openssl.c")
 set_target_properties(vlock-static PROPERTIES OUTPUT_NAME vlock RUNTIME_OUTPUT_DIRECTORY static)
 target_compile_definitions(vlock-static PRIVATE VLOCK_STATIC)
 # glibc warns that getaddrinfo() and dlopen() load the host's libraries. Those two files see to it that

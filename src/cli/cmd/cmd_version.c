@@ -11,7 +11,7 @@
 #include "cli/print.h"
 #include "lock/token.h"
 #include "session/session.h"
-#include "wire/tls.h"
+#include "wire/tls/tls.h"
 #include "wire/wire.h"
 
 static void put_libc_version(FILE *to) {

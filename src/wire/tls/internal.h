@@ -1,15 +1,15 @@
-/* tls_internal.h - declarations shared by the tls*.c files.
+/* internal.h - declarations shared by the files of this folder.
  *
- * tls_context.c loads the certificates that all connections share, tls.c handles one connection,
- * and tls_error.c explains why a handshake failed. */
+ * context.c loads the certificates that all connections share, tls.c handles one connection,
+ * and error.c explains why a handshake failed. */
 #ifndef VLOCK_WIRE_TLS_INTERNAL_H
 #define VLOCK_WIRE_TLS_INTERNAL_H
 
 #include <sys/stat.h>
 
-#include "wire/openssl.h"
-#include "wire/tls.h"
-#include "wire/tls_file.h"
+#include "wire/tls/file.h"
+#include "wire/tls/openssl.h"
+#include "wire/tls/tls.h"
 
 enum { CACERT, CERT, KEY, TLS_FILES }; /* the files of a context */
 

@@ -1,5 +1,5 @@
 /* pem.c - normalizes PEM text, and recognizes binary formats that users mistake for PEM. */
-#include "wire/pem.h"
+#include "wire/tls/pem.h"
 
 #include <stdbool.h>
 #include <string.h>

@@ -1,11 +1,11 @@
-/* tls_error.c - why a TLS handshake failed, and what the user can do. Only called after a
+/* error.c - why a TLS handshake failed, and what the user can do. Only called after a
  * failure. */
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
-#include "wire/tls_internal.h"
+#include "wire/tls/internal.h"
 
 enum { NAME_BYTES = 128, NAMES_BYTES = 256, DAY_BYTES = 16 };
 

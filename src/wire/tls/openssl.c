@@ -1,12 +1,12 @@
 /* openssl.c - loads the OpenSSL library and finds its functions. */
-#include "wire/openssl.h"
+#include "wire/tls/openssl.h"
 
 #include <dlfcn.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "wire/tls.h"
+#include "wire/tls/tls.h"
 
 #ifdef VLOCK_STATIC
 

@@ -6,8 +6,8 @@
  * The server's certificate is verified, its host name included. OpenSSL finds the CA by its hash
  * in the system's CA directory. Reading the system's bundle takes longer than everything else
  * together, so that happens only if verification with the directory fails. */
-#ifndef VLOCK_WIRE_TLS_H
-#define VLOCK_WIRE_TLS_H
+#ifndef VLOCK_WIRE_TLS_TLS_H
+#define VLOCK_WIRE_TLS_TLS_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,9 +1,9 @@
-/* openssl.h - the functions of OpenSSL that tls*.c call, found with dlsym() at run time.
+/* openssl.h - the functions of OpenSSL that this folder calls, found with dlsym() at run time.
  * The static program (cmake/static.cmake) has them built in.
  *
  * The struct of pointers and the table of names both come from this one list. */
-#ifndef VLOCK_WIRE_OPENSSL_H
-#define VLOCK_WIRE_OPENSSL_H
+#ifndef VLOCK_WIRE_TLS_OPENSSL_H
+#define VLOCK_WIRE_TLS_OPENSSL_H
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>

@@ -1,6 +1,6 @@
 /* pem.h - normalizes a certificate or key file for OpenSSL, or explains why it is not PEM. */
-#ifndef VLOCK_WIRE_PEM_H
-#define VLOCK_WIRE_PEM_H
+#ifndef VLOCK_WIRE_TLS_PEM_H
+#define VLOCK_WIRE_TLS_PEM_H
 
 #include <stddef.h>
 

@@ -1,4 +1,4 @@
-/* tls_context.c - loads the CA, the certificate and the key that connections use. */
+/* context.c - loads the CA, the certificate and the key that connections use. */
 #include <dirent.h>
 #include <limits.h>
 #include <openssl/pem.h>
@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "wire/tls_internal.h"
+#include "wire/tls/internal.h"
 
 static struct tls_context contexts[ADDRESS_MEMBERS];
 /* one array, as contexts may share a pipe */

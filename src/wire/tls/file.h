@@ -1,4 +1,4 @@
-/* tls_file.h - a file with certificates or a key, under a name that OpenSSL can open at any time.
+/* file.h - a file with certificates or a key, under a name that OpenSSL can open at any time.
  *
  * A regular file keeps its own name. Anything else (a FIFO, the pipe of a shell's <(...)) can be
  * read only once, and OpenSSL would wait for its writer for ever. So vlock reads it without

@@ -1,5 +1,5 @@
-/* tls_file.c - copies a pipe, or a PEM file that needs normalizing, into an anonymous file. */
-#include "wire/tls_file.h"
+/* file.c - copies a pipe, or a PEM file that needs normalizing, into an anonymous file. */
+#include "wire/tls/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -11,7 +11,7 @@
 
 #include "base/output.h"
 #include "base/text.h"
-#include "wire/pem.h"
+#include "wire/tls/pem.h"
 
 enum { MAX_FILE_BYTES = 4 << 20, CHUNK_BYTES = 4096 };
 

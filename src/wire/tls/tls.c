@@ -1,5 +1,5 @@
 /* tls.c - one TLS connection. */
-#include "wire/tls.h"
+#include "wire/tls/tls.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -11,7 +11,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "wire/tls_internal.h"
+#include "wire/tls/internal.h"
 
 struct tls {
     const struct openssl *ssl;
