@@ -94,6 +94,9 @@ bool holder_format_kept(char text[HOLDER_WHO_BYTES], const struct answer *answer
  * pid does not exist, or was reused by a process that started after the token was created. */
 long holder_live_pid(const struct token_holder *holder);
 
+/* Returns the PID in `token` if the token has our host name and that process lives, else 0. */
+long holder_local_pid(const char *token);
+
 /* Returns the PID in `token` if it fits one of our ancestors other than `own_pid`, else 0. That is
  * no proof: a process in another container can have the same host name and PID. */
 long holder_ancestor_pid(const char *token, long own_pid);
