@@ -67,6 +67,17 @@ with_pipe() {
     [[ $(sed '1d; /^Example: /,$d' <<<"$output" | tr -cd .) =~ ^[.]{1,4}$ ]]
 }
 
+@test "help run explains DUR at its first use, with examples that work, and names a section that exists" {
+    gives 0 help run
+    [[ ${output//$'\n'/ } == *'see BACKGROUND PROCESSES in the manual'* ]]
+    grep -qx '.Sh BACKGROUND PROCESSES' "$TESTS/../man/vlock-run.1"
+    first=$(grep -m 1 DUR <<<"$output")
+    [[ $first == 'DUR is a duration'* ]]
+    mapfile -t examples < <(grep -oE '[0-9][0-9a-z]*' <<<"$first")
+    ((${#examples[@]} > 1))
+    for example in "${examples[@]}"; do gives 0 run -w "$example" "$K" -- true; done
+}
+
 @test "vlock alone shows the overview on stderr: 64" {
     gives 0 help
     echo "$output" >commands
