@@ -133,7 +133,8 @@ static enum outcome append_busy_advice(const struct acquisition *acq, const stru
         return error_set(why, HELD, EXIT_BUSY, "%s: if that holder has ended, see 'vlock break'",
                          before.text);
     if (acquisition_advise_using_held_lock(acq, advice) &&
-        (plan_wait_ms(ctx) || strcmp(acq->holder.holder, acq->lock->token) == 0))
+        (plan_wait_ms(ctx) || acq->holder.grant.stopping ||
+         strcmp(acq->holder.holder, acq->lock->token) == 0))
         return error_set(why, HELD, EXIT_BUSY, "%s; %s", before.text, advice);
     context_explain_held(ctx, plan_wait_ms(ctx), &acq->holder, before.text, why);
     before = *why;
