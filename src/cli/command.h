@@ -1,6 +1,6 @@
-/* command.h - the commands: one table for dispatch, help and completion.
+/* command.h - the commands: their names, operands and help, and their functions.
  *
- * src/cli is for the commands, one cmd_*.c each, and for what only they need.
+ * The table only describes the commands, so any of them may read it. main.c calls their functions.
  *
  * CONTRIBUTING.md says how to add a command. */
 #ifndef VLOCK_CLI_COMMAND_H
@@ -19,7 +19,6 @@ struct command {
     const char *summary; /* one line, for completions and as the first sentence of its help */
     const char *text;    /* the other sentences of its help, wrapped when they are printed */
     const char *example; /* a command line */
-    int (*run)(const struct options *options, const struct startup_state *found);
 };
 
 extern const struct command command_rows[];
@@ -41,30 +40,12 @@ enum outcome command_unknown(const char *name, struct error *why);
  * status. */
 int help_print_overview(void);
 
-int cmd_acquire(const struct options *options, const struct startup_state *found);
-int cmd_release(const struct options *options, const struct startup_state *found);
-int cmd_extend(const struct options *options, const struct startup_state *found);
-int cmd_reacquire(const struct options *options, const struct startup_state *found);
-int cmd_owned(const struct options *options, const struct startup_state *found);
-int cmd_locked(const struct options *options, const struct startup_state *found);
-int cmd_run(const struct options *options, const struct startup_state *found);
-int cmd_script(const struct options *options, const struct startup_state *found);
-int cmd_status(const struct options *options, const struct startup_state *found);
-int cmd_list(const struct options *options, const struct startup_state *found);
-int cmd_wait(const struct options *options, const struct startup_state *found);
-int cmd_config(const struct options *options, const struct startup_state *found);
-int cmd_doctor(const struct options *options, const struct startup_state *found);
-int cmd_session(const struct options *options, const struct startup_state *found);
-int cmd_break(const struct options *options, const struct startup_state *found);
-int cmd_stop(const struct options *options, const struct startup_state *found);
-int cmd_forget(const struct options *options, const struct startup_state *found);
-int cmd_history(const struct options *options, const struct startup_state *found);
-int cmd_pause(const struct options *options, const struct startup_state *found);
-int cmd_resume(const struct options *options, const struct startup_state *found);
-int cmd_repair(const struct options *options, const struct startup_state *found);
-int cmd_crontab(const struct options *options, const struct startup_state *found);
-int cmd_help(const struct options *options, const struct startup_state *found);
-int cmd_completion(const struct options *options, const struct startup_state *found);
-int cmd_version(const struct options *options, const struct startup_state *found);
+/* Runs a command whose options and operands have been checked, and returns its exit status. */
+typedef int command_fn(const struct options *options, const struct startup_state *found);
+
+command_fn cmd_acquire, cmd_release, cmd_extend, cmd_reacquire, cmd_owned, cmd_locked, cmd_run,
+    cmd_script, cmd_status, cmd_history, cmd_list, cmd_wait, cmd_session, cmd_break, cmd_stop,
+    cmd_pause, cmd_resume, cmd_forget, cmd_doctor, cmd_repair, cmd_config, cmd_crontab, cmd_help,
+    cmd_completion, cmd_version;
 
 #endif
