@@ -1,6 +1,6 @@
-/* context_internal.h - private declarations of the files in this folder:
+/* context_internal.h - private declarations of this folder. Each file calls only those above it:
  *
- *     context.c           finds the lock and the store
+ *     context.c           finds the lock and the store, and the inherited tokens that fit them
  *     context_token.c     finds the token, and sends requests with it
  *     context_messages.c  prints a command's final messages */
 #ifndef VLOCK_CLI_CONTEXT_CONTEXT_INTERNAL_H
