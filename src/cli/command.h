@@ -21,8 +21,7 @@ struct command {
     const char *example; /* a command line */
 };
 
-extern const struct command command_rows[];
-extern const unsigned command_count;
+extern const struct command command_rows[]; /* COMMAND_COUNT rows */
 
 /* The topics of `vlock help` that are not commands. */
 enum help_topic { TOPIC_EXIT, TOPIC_STORE, TOPIC_FORMATS, TOPICS };
