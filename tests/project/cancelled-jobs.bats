@@ -170,8 +170,8 @@ advised_trap() { sed -n 's/.*make `\(trap [^`]*\)` the first.*/\1/p' "$TESTS/../
 
 @test "buildkite: a cancelled deploy of several steps cleans up, and pauses the lock at once" {
     prepare_job
-    for shell in sh bash; do
-        recipe 'A deploy of several steps' | sed "1s/sh/$shell/; s/^vlock run/& --kill-after 10m/" | install /dev/stdin deploy.sh
+    for form in {sh,bash}:'A deploy '{'of several steps','in a part of a script'}; do
+        recipe "${form#*:}" | sed "1s/sh/${form%:*}/; s/^vlock run/& --kill-after 10m/" | install /dev/stdin deploy.sh
         VLOCK_TTL=1h cancel_buildkite_job ./deploy.sh
         has_pause deploy
         gives 0 resume deploy

@@ -74,13 +74,13 @@ acquire_and_stop_server() {
     done
 }
 
-@test "the recipe for a deploy of several steps ends on Ctrl-C without a release, even if its step exits with 0" {
+@test "the recipe for a deploy in a part of a script ends on Ctrl-C without a release, even if its step exits with 0" {
     load ../lib/recipes
     mkdir bin
     ln -s "$VLOCK_BIN" bin/vlock
     # shellcheck disable=SC2016 # of the shell inside
     install /dev/stdin bin/make <<<$'#!/bin/sh\ntrap "exit 0" INT; echo "$1" >>made; while :; do sleep 0.05; done'
-    recipe 'A deploy of several steps' >script
+    recipe 'A deploy in a part of a script' >script
     for shell in sh bash; do
         rm -f made
         VLOCK_TTL=1h TMPDIR=$PWD PATH=$PWD/bin:$PATH background setsid $shell script
