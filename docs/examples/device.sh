@@ -1,8 +1,7 @@
 #!/bin/sh
 # device.sh - holds one device of a pool over several steps. `acquire --any` prints the device's name.
 #
-# "A lock for a part of a script" in docs/scripts.md explains these lines, and what to change if each
-# step has a shell of its own.
+# "A lock for a part of a script" in docs/scripts.md explains these lines.
 set -e
 file=$(mktemp -u)
 device=$(vlock acquire -w 30m --keep-alive=$$ --token-file "$file" --any pixel7,pixel8)

@@ -1,0 +1,179 @@
+#!/usr/bin/env bats
+# The recipes that all hosts start at once: a cron job that another host takes over, a migration, and a rolling reboot.
+# shellcheck disable=SC2016 # the scripts expand their own variables
+# bats file_tags=once
+
+load ../lib/helpers
+load ../lib/clock
+load ../lib/holders
+load ../lib/recipes
+
+setup_file() {
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=1
+    start_store valkey
+}
+
+# with_programs: empties the store, and puts vlock and the jobs into PATH. A job logs its start, waits for the file
+# ./go, and fails if BROKEN is set.
+with_programs() {
+    mkdir bin
+    ln -s "$VLOCK_BIN" bin/vlock
+    install /dev/stdin bin/sync-orders <<'SH'
+#!/bin/sh
+echo "${0##*/}${VERSION:+ $VERSION}${BROKEN:+ broken}" >>log
+until [ -e go ]; do sleep 0.05; done
+[ -z "$BROKEN" ] || exit 3
+SH
+    cp bin/sync-orders bin/migrate-database
+    export PATH=$PWD/bin:$PATH
+    cli flushall >/dev/null
+}
+
+# start_broken_host LINE: starts LINE as $BROKEN_HOST, and waits until its job runs.
+start_broken_host() {
+    rm -f log go
+    BROKEN=1 background sh -c "$1"
+    BROKEN_HOST=$!
+    until_true 30 test -s log
+}
+
+@test "if the first host is broken, the others skip a cron job with -n, and one takes it over with the advised -w" {
+    local west=$(((EPOCHSECONDS / 60 + 690) % 1440))
+    printf -v TZ 'NOON%d:%02d' $((west / 60)) $((west % 60)) # a quarter of an hour has just begun
+    export TZ
+    with_programs
+    for page in README.md docs/cron.md; do
+        cli flushall
+        line=$(sed -n 's/^\*\/15 \* \* \* \*  vlock/vlock/p' "$TESTS/../$page" | grep .)
+        option=$(sed -n 's/.*rite `\(-w [^`]*\)` in place of `-n`.*/\1/p' "$TESTS/../$page" | grep .)
+        start_broken_host "$line"
+        observe sh -c "$line"
+        [ "$status/$stderr" = 0/ ]
+        touch go
+        ends 3 $BROKEN_HOST
+        logged 'sync-orders broken'
+
+        line=${line/ -n / $option }
+        start_broken_host "$line"
+        others=()
+        for _ in 1 2; do
+            background env -u TERM -u SSH_CONNECTION -u CI LOGNAME=root sh -c "$line >>mail 2>&1"
+            others+=($!)
+        done
+        until_true 30 shows sync '.waiting == 2'
+        touch go
+        ends 3 $BROKEN_HOST
+        for host in "${others[@]}"; do ends 0 "$host"; done
+        logged 'sync-orders'{' broken',}
+        not grep . mail
+    done
+}
+
+# write_entrypoint: ./entrypoint is the recipe for an entrypoint, with the line that migrates once for each version.
+write_entrypoint() {
+    recipe 'A migration once for each version' >line
+    recipe 'A migration in an entrypoint' | sed -e '/^vlock/{r line' -e 'd}' >entrypoint
+}
+
+@test "a version migrates once, a failure passes to the next replica, and the next version waits" {
+    with_programs
+    write_entrypoint
+    export VERSION=1
+    start_broken_host 'exec sh entrypoint touch started-broken'
+    replicas=()
+    for version in 1 1 2; do
+        VERSION=$version background sh entrypoint sh -c 'echo "$VERSION" >>started'
+        replicas+=($!)
+        until_true 30 shows migrate ".waiting == ${#replicas[@]}"
+    done
+    logged 'migrate-database 1 broken'
+    [ ! -e started ]
+    touch go
+    ends 3 $BROKEN_HOST
+    for replica in "${replicas[@]}"; do ends 0 "$replica"; done
+    [ ! -e started-broken ]
+    [ "$(sort started | xargs)" = '1 1 2' ]
+    for version in 1 2; do VERSION=$version sh entrypoint true; done
+    logged 'migrate-database '{'1 broken',1,2}
+}
+
+@test "a migration is remembered for as many days as the page says, and does not start without a version" {
+    with_programs
+    write_entrypoint
+    days=$(sed -n 's/.*is remembered for \([0-9]*\) days.*/\1/p' "$TESTS/../docs/services.md" | grep .)
+    touch go
+    for hours in -1 1; do
+        export VLOCK_URL=local:$PWD/locks VERSION=v$hours
+        sh entrypoint true
+        shifted $((days * 86400 + hours * 3600)) sh entrypoint true
+    done
+    VERSION='' not sh entrypoint touch started
+    [ ! -e started ]
+    logged 'migrate-database '{v-1,v1,v1}
+}
+
+# write_reboot_scripts: writes the recipe's two scripts as ./begin and ./boot. `reboot` is a mock that only logs its
+# host. The scripts name no other program, and on_host gives them a PATH without the system's programs.
+write_reboot_scripts() {
+    with_programs
+    recipe 'A rolling reboot' | sed 's|/var/lib/|$DISK/|' >both
+    not grep -vxE '#!/bin/sh|set -e|reboot|check-health|vlock (acquire|release) [-a-z0-9 $/.A-Z]*' both
+    awk '/^#!/ { script = script ? "boot" : "begin" } { print >script }' both
+    install /dev/stdin bin/reboot <<<$'#!/bin/sh\necho "$DISK" >>log'
+    install /dev/stdin bin/check-health <<<$'#!/bin/sh\n[ ! -e "$DISK/sick" ]'
+    mkdir web1 web2 web3
+}
+
+# on_host HOST RUNNER SCRIPT: runs SCRIPT with `observe` or `background`. The directory HOST is that host's disk.
+on_host() { "$2" env DISK="$1" PATH="$PWD/bin" /bin/sh "$3"; }
+
+# boots HOST: the host's script for a boot succeeds in silence.
+boots() {
+    on_host "$1" observe boot
+    [ "$status/$stderr" = 0/ ]
+}
+
+@test "in a rolling reboot, each host waits until the one before is back, and an ordinary boot frees nothing" {
+    write_reboot_scripts
+    on_host web1 observe begin
+    [ "$status/$stderr" = 0/ ]
+    waiters=()
+    for host in web2 web3; do
+        on_host $host background begin
+        waiters+=($!)
+        until_true 30 shows reboot ".waiting == ${#waiters[@]}"
+    done
+    boots web3
+    is_so reboot '.held and .waiting == 2'
+    logged web1
+    boots web1
+    ends 0 "${waiters[0]}"
+    boots web1
+    is_so reboot '.held and .waiting == 1'
+    boots web2
+    ends 0 "${waiters[1]}"
+    boots web3
+    is_free reboot
+    logged web1 web2 web3
+}
+
+@test "a host that comes back unhealthy or too late halts a rolling reboot until the advised resume" {
+    write_reboot_scripts
+    on_host web1 observe begin
+    on_host web2 background begin
+    until_true 30 has_waiter reboot
+    touch web1/sick
+    on_host web1 observe boot
+    [ "$status" -eq 1 ]
+    gives 0 extend --replace --token-file web1/reboot.token reboot 1ms # instead of waiting for the lease
+    until_true 30 shows reboot .paused
+    rm web1/sick
+    on_host web1 observe boot
+    says 'vlock resume'
+    is_so reboot '.paused and .waiting == 1'
+    logged web1
+    sh -c "$(grep -o 'vlock resume reboot' "$TESTS/../docs/services.md")"
+    ends 0 $!
+    boots web2
+    logged web1 web2
+}
