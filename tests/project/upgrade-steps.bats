@@ -1,0 +1,173 @@
+#!/usr/bin/env bats
+# The upgrade steps of CHANGELOG.md work as printed. Each test also shows what happens without its step.
+# shellcheck disable=SC2016 # the scripts expand their own variables
+# bats file_tags=once
+
+load ../lib/helpers
+load ../lib/clock
+load ../lib/holders
+load ../lib/recipes
+
+setup_file() { start_store valkey; }
+
+# entry VERSION: prints that version's section of the changelog.
+entry() { sed -n "/^## $1 - /,/^## /p" "$TESTS/../CHANGELOG.md"; }
+
+# step VERSION N: prints the text of that upgrade step.
+step() { entry "$1" | awk -v number="$2." '!/^ / { is_wanted = $1 == number } is_wanted'; }
+
+# code REGEX: prints the one text in backquotes on stdin that matches, with $K as the lock's name.
+code() {
+    local found
+    found=$(grep -o '`[^`]*`' | tr -d '`' | grep -E -e "$1") || return
+    [[ $found != *$'\n'* ]] || return
+    echo "${found//NAME/$K}"
+}
+
+# with_programs: puts vlock and a mock make (recipes.bash) into PATH. $file is the scripts' token file.
+with_programs() {
+    mkdir bin
+    ln -s "$VLOCK_BIN" bin/vlock
+    witness bin/make
+    export PATH=$PWD/bin:$PATH file=$PWD/token
+}
+
+# --- 3.0.0 -----------------------------------------------------------------------------------
+
+# cancel_python_job CALL: cancels a job that waits for the process of this call of Popen. Its PID is in ./tool.
+cancel_python_job() {
+    rm -f tool
+    find_python
+    cat >job.py <<PY
+from subprocess import DEVNULL, Popen
+command, log = ["sh", "-c", "echo \$\$ >tool; exec sleep 600"], open("tool.log", "w")
+$1.wait()
+PY
+    background sh -c 'exec "$@" <job.py' - "$VLOCK_BIN" run "$K" -- "$PYTHON" job.py
+    until_true 30 test -s tool
+    kill $!
+    ends 143 $!
+}
+
+@test "3.0.0, step 3: a process with its own input and output outlives a cancel, and the run does not wait for it" {
+    cancel_python_job 'Popen(command, start_new_session=True)'
+    is_over "$(<tool)"
+    cancel_python_job "$(step 3.0.0 3 | code ^Popen)"
+    not grep . err # after a wait, vlock would name the process
+    is_free "$K"
+    kill "$(<tool)"
+}
+
+# runs_again_after MINUTES OPTIONS: succeeds if a job with these options runs again that long after its success.
+runs_again_after() {
+    local run
+    read -ra run <<<"run $2 job -- echo ran"
+    run=(-u "local:$(mktemp -d "$PWD/XXXX")" "${run[@]}")
+    gives 0 "${run[@]}" || exit
+    shifted $(($1 * 60)) gives 0 "${run[@]}" || exit
+    [ "$output" = ran ]
+}
+
+@test "3.0.0, step 4: the longer duration keeps a strict limit, and vlock-jobs(7) gives the same one" {
+    loose=$(step 3.0.0 4 | code '^--once 1h')
+    strict=$(step 3.0.0 4 | code '^--once [0-9]+m')
+    runs_again_after 59 "$loose"
+    not runs_again_after 0 "$strict"
+    not runs_again_after 59 "$strict"
+    runs_again_after 61 "$strict"
+    grep -x ".Ql $strict" "$TESTS/../man/vlock-jobs.7"
+}
+
+# deploy SHELL LINE...: runs a script that has these lines between its acquire and its release. The token is in $file.
+deploy() {
+    printf '%s\n' 'set -e' 'vlock acquire --pause-unless-done 1d -t 1h --token-file "$file" "$K"' "${@:2}" \
+        'vlock release --token-file "$file" "$K"' >script
+    observe "$1" script
+}
+
+@test "3.0.0, step 7: after a tolerated failure, the further step lets the release free the lock" {
+    with_programs
+    touch fail-notify
+    tolerated='vlock run --token-file "$file" "$K" -- make notify || true'
+    deploy sh "$tolerated"
+    is_so "$K" .paused
+    gives 0 resume "$K"
+    deploy sh "$tolerated" "$(step 3.0.0 7 | code 'run --token-file')"
+    [ "$status/$stderr" = 0/ ]
+    is_free "$K"
+    observe sh -ec "export VLOCK_TOKEN; VLOCK_TOKEN=\$(vlock acquire --pause-unless-done 1d -t 1h $K)
+        vlock run --owned $K -- make notify || true; $(step 3.0.0 7 | code 'run --owned'); vlock release $K"
+    [ "$status/$stderr" = 0/ ]
+    is_free "$K"
+}
+
+@test "3.0.0, step 7: a background step that is ended as advised leaves no pause, however slowly it ends" {
+    with_programs
+    echo 'trap "sleep 1; exit 1" TERM; : >began; while :; do sleep 0.05; done' >tunnel
+    start='rm -f began; vlock run --token-file "$file" "$K" -- sh tunnel & pid=$!
+        until [ -e began ]; do sleep 0.05; done'
+    end=$(step 3.0.0 7 | code kill)
+    last=$(step 3.0.0 7 | code 'run --token-file')
+    deploy sh "$start" "$last"
+    is_so "$K" .paused
+    gives 0 resume "$K"
+    for shell in sh bash; do
+        deploy $shell "$start" "$end" "$last"
+        [ "$status" -eq 0 ]
+        is_free "$K"
+        deploy $shell 'vlock run --token-file "$file" "$K" -- true & pid=$!; wait' "$end" "$last"
+        [ "$status" -eq 0 ]
+        is_free "$K"
+    done
+}
+
+# go_on_after_stop STATUS LINE: stops a script that then runs LINE, and acquires its lock again.
+go_on_after_stop() {
+    local script
+    printf '%s\n' 'set -e' 'export VLOCK_TOKEN_FILE="$file"' 'vlock acquire --keep-alive=$$ "$K"' \
+        'vlock run --owned "$K" -- sh -c ": >began; exec sleep 600" || [ $? = 79 ]' "$2" \
+        'vlock acquire -n --keep-alive=$$ --token-file second "$K"' 'vlock release --token-file second "$K"' >script
+    rm -f began "$file"
+    background sh script
+    script=$!
+    until_true 30 test -e began
+    gives 0 stop --yes "$K"
+    ends "$1" $script
+    await_keepers
+}
+
+@test "3.0.0, step 8: after the advised release, a stopped script with set -e gets its lock again" {
+    with_programs
+    go_on_after_stop 75 :
+    go_on_after_stop 79 'vlock release "$K"'
+    go_on_after_stop 0 "vlock $(step 3.0.0 8 | code ^release) $K"
+}
+
+# start_replica: starts a primary, and its replica on the port $REPLICA.
+start_replica() {
+    start_replicated --replicas 1
+    use_rig
+    REPLICA=$(rig replicas)
+    rig on "$PORT" set filler 1
+    until_true 30 eval 'rig on "$PORT" info replication | grep -q "state=online,offset=[1-9]"'
+    gives 0 run -w 10m "$K" -- true
+}
+
+@test "3.0.0: a replica protects a plain URL with the two commands that the entry names, and not without either" {
+    needed=$(entry 3.0.0 | grep 'protect a plain URL' | grep -o '`[A-Z]*`' | tr -d '`' | xargs)
+    [ "$needed" = 'INFO WAIT' ]
+    start_replica
+    for command in $needed; do
+        rig on "$PORT" acl setuser "no-$command" on '>pw' '~*' '&*' +@all "-$command"
+    done
+    rig freeze "$REPLICA"
+    background "$VLOCK_BIN" -v run "$K" -- touch ran
+    until_true 30 has err 'for a replica'
+    for command in $needed; do
+        VLOCK_USER=no-$command VLOCK_PASSWORD=pw gives 0 -v run "$K-$command" -- true
+        hides 'for a replica'
+    done
+    rig revive "$REPLICA"
+    ends 0 $!
+    stop_rig
+}
