@@ -164,6 +164,22 @@ has_every_permission() {
     gives 69 run -n "$K" true
 }
 
+@test "with the recipe 'A failover behind one address', a job outlasts one of two replicas, and is stopped without both" {
+    start_replicated
+    use_rig
+    while read -r setting value; do
+        rig each config set "$setting" "$value"
+    done < <(code_block 'A failover behind one address' conf)
+    mapfile -t replicas < <(rig replicas)
+    start_holder -t 6s
+    rig kill "${replicas[0]}"
+    await_renewal
+    gives 0 run -n "$K-other" true
+    rig kill "${replicas[1]}"
+    ends 79 "${WAITER[H]}"
+    gives 69 run -n "$K-other" true
+}
+
 @test "the recipe 'A planned failover behind Sentinels' keeps a script's lock, a holder and a waiter" {
     start_sentinel
     prepare_example_hosts
