@@ -324,6 +324,10 @@ bool program_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]) {
                                     name);
 }
 
+static bool is_builtin(const char *name) {
+    return text_is_in_list(name, "echo exit false printf true");
+}
+
 bool script_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]) {
     char found[SHELL_NAME_BYTES];
     struct shell_state shell;
@@ -337,7 +341,7 @@ bool script_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]) {
         goes_on = split_command(begin, &command);
         prepares = find_script_and_check_if_setup(replay_cd_and_assignments(text, begin, &shell),
                                                   command.words, found);
-        if (*found && (!prepares || !*name))
+        if (*found && (!prepares || !*name || (is_builtin(name) && !is_builtin(found))))
             text_copy(name, SHELL_NAME_BYTES, found, strlen(found));
         goes_on = goes_on && prepares;
     }

@@ -32,8 +32,8 @@
 bool script_name_from_argv(char *const argv[], char name[SHELL_NAME_BYTES]);
 
 /* Writes the name of the script that the sh(1) line `text` runs. Skips setup commands such as cd,
- * test, sleep and inline code. If the line has nothing else, writes the name of its first program.
- * Returns false if it cannot tell. */
+ * test, sleep and inline code. If the line has nothing else, writes the name of its first program,
+ * and a builtin such as echo only if there is no other. Returns false if it cannot tell. */
 bool script_name_from_shell(const char *text, char name[SHELL_NAME_BYTES]);
 
 /* These two functions write the name of the command's first program into `name`, even if it is a
