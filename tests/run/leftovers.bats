@@ -1,0 +1,61 @@
+#!/usr/bin/env bats
+# The end of a job that has left pipelines, keepers, locked scripts, servers or daemons.
+# also on: valkey
+# shellcheck disable=SC2016 # an inner shell expands the quoted code
+
+load ../lib/helpers
+load ../lib/trees
+
+BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
+export BATS_TEST_NAME_PREFIX
+
+setup_file() {
+    start_store "$(store_of_this_file)"
+    mkdir "$BATS_FILE_TMPDIR/bin"
+    export PATH=$BATS_FILE_TMPDIR/bin:$PATH
+    ln -s "$VLOCK_BIN" "$BATS_FILE_TMPDIR/bin/vlock"
+    # work NAME: writes its PID to NAME.pid, runs until ./end exists, and then creates NAME.done.
+    install /dev/stdin "$BATS_FILE_TMPDIR/bin/work" <<'SH'
+#!/bin/sh
+echo $$ >"$1.pid"
+until [ -e end ]; do sleep 0.1; done
+: >"$1.done"
+SH
+    # server NAME SOCKET...: listens on these Unix sockets, writes its PID to NAME.pid, and runs until ./end exists.
+    find_python
+    install /dev/stdin "$BATS_FILE_TMPDIR/bin/server" <<PY
+#!$(command -v "$PYTHON")
+import os, socket, sys, time
+sockets = [socket.create_server(path, family=socket.AF_UNIX) for path in sys.argv[2:]]
+print(os.getpid(), file=open(sys.argv[1] + '.pid', 'w'), flush=True)
+while not os.path.exists('end'):
+    time.sleep(0.1)
+PY
+}
+
+is_alive() { not is_no_more "$(<"$1.pid")"; }
+has_ended() { is_no_more "$(<"$1.pid")"; }
+finish() { touch end && until_true 30 nothing_lives; }
+
+# lasts SECONDS CMD...: CMD stays true for this long.
+lasts() {
+    local until=$((${EPOCHREALTIME/./} + $1 * 1000000))
+    while ((${EPOCHREALTIME/./} < until)); do
+        "${@:2}" || return
+        pause 0.1
+    done
+}
+
+# bats test_tags=same,slow
+@test "a long wait for a background process polls less and less often" {
+    supervised "$VLOCK_BIN" run -v -t 1h "$K" -- sh -c 'work child &'
+    until_true 30 has err 'the command exited: waiting for'
+    guard=$(guard_of "$MAIN") before=0 after=0
+    lasts 4 is_alive child
+    read_proc_status_field "$guard" voluntary_ctxt_switches before || { finish && skip '/proc counts no wakeups here'; }
+    lasts 3 is_alive child
+    read_proc_status_field "$guard" voluntary_ctxt_switches after
+    ((after - before < 25)) # an interval of 50 ms gives 60
+    finish
+    ends 0 "$MAIN"
+}
