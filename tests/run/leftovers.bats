@@ -59,3 +59,15 @@ lasts() {
     finish
     ends 0 "$MAIN"
 }
+
+# bats test_tags=same
+@test "a cancel stops all of 20 tools that have a session each" {
+    echo 'exec 3<&0; for i in $(seq 20); do setsid -w sh -c "echo \$\$ >$i.pid; exec sleep 1000" <&3 & done; wait' >job
+    supervised sh -c 'exec vlock run "$K" -- sh job <job'
+    for i in {1..20}; do until_true 30 test -s "$i.pid"; done
+    await_monitoring "$MAIN"
+    lasts 1 is_alive 20 # a younger process may count as a rollback
+    kill "$MAIN"
+    ends 143 "$MAIN"
+    for i in {1..20}; do has_ended "$i"; done
+}

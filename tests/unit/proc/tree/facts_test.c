@@ -191,11 +191,12 @@ static void test_awaited_sessions(void) {
     tree.selected = (struct kind_set){WORKER, 0};
     for (int round = 0; round < 2; round++) {
         tree_record_awaited_sessions(&tree);
-        check(tree.job.awaited_count == 2 && tree.job.awaited_sessions[0] == su &&
-                  tree.job.awaited_sessions[1] == inner_su && selects(WORKER, 0),
+        check(tree.job.awaited_count == 2 && tree.awaited_sessions[0] == su &&
+                  tree.awaited_sessions[1] == inner_su && selects(WORKER, 0),
               "the sessions below the command are recorded once, but none below a daemon");
     }
-    for (int i = 0; i < TREE_MAX_SESSIONS; i++)
+    tree.job.awaited_count = TREE_MAX_SESSIONS - 1;
+    for (int i = 0; i < 2; i++)
         start_below(command, OWN_SESSION);
     tree_record_awaited_sessions(&tree);
     check(tree.job.awaited_count == TREE_MAX_SESSIONS, "too many sessions only fill the list");
@@ -222,7 +223,7 @@ static void test_sessions_after_signal(void) {
 
         new_job();
         pid = start(OWN_SESSION | rows[i].traits);
-        tree.job.awaited_sessions[tree.job.awaited_count++] = rows[i].is_awaited ? pid : getpid();
+        tree.awaited_sessions[tree.job.awaited_count++] = rows[i].is_awaited ? pid : getpid();
         tree.job.knows_all_awaited = rows[i].knows_all_awaited;
         tree.job.signal_ticks = rows[i].is_late ? 1 : (uint64_t)tree_now_ticks();
         tree.job.interrupted = (struct kind_set){ALL_KINDS, ALL_KINDS};
