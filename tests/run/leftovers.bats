@@ -71,3 +71,26 @@ lasts() {
     ends 143 "$MAIN"
     for i in {1..20}; do has_ended "$i"; done
 }
+
+# The names are those of PowerShell 7.6 on .NET, OpenJDK 25 and Python 3.14.
+# bats test_tags=same
+@test "the private socket of a runtime makes no server, but another socket beside it does" {
+    declare -A mains
+    mkdir pymp-jlg8rene
+    for socket in dotnet-diagnostic-11466-65316-socket CoreFxPipe_PSHost.DD9DAB21.11466.None.pwsh \
+        .java_pid11467.tmp pymp-jlg8rene/sock-20db1e9bc3f0; do
+        name=${socket//[^a-z]/}
+        ALIVE=$name.alive supervised "$VLOCK_BIN" run "$K-$name" -- \
+            sh -c 'server "$0" "./$1" >log 2>&1 & until [ -s "$0.pid" ]; do sleep 0.05; done' "$name" "$socket"
+        mains[$name]=$MAIN
+        until_true 30 test -s "$name.pid"
+    done
+    supervised "$VLOCK_BIN" run "$K" -- \
+        sh -c 'server real ./.java_pid1.tmp ./app >log 2>&1 & until [ -s real.pid ]; do sleep 0.05; done'
+    ends 0 "$MAIN"
+    [ ! -s err ]
+    lasts 1 is_alive real
+    for name in "${!mains[@]}"; do gives 0 locked "$K-$name"; done
+    finish
+    for main in "${mains[@]}"; do ends 0 "$main"; done
+}
