@@ -95,6 +95,9 @@ bool stop_has_sent(const struct supervised *s, int signo);
 /* Returns true if the lock is kept for a process that cannot be killed. */
 bool stop_keeps_lock_while_stuck(const struct supervised *s);
 
+/* Returns true if the lock is instead released WAIT_LIMIT_MS after --max-runtime. */
+bool stop_releases_lock_while_stuck(const struct supervised *s);
+
 /* ---- step_request.c ---- */
 
 /* Returns true while another process can ask us to stop, or our outer run can end (steps.h). */

@@ -99,3 +99,28 @@ start_unkillable_command() {
     kill -KILL "$(<out)"
     ends 124 "$main"
 }
+
+# The scenes run side by side, so that the test waits only once.
+# bats test_tags=slow,long
+@test "after --max-runtime or TERM, a server that the job had left as root is named, and the lock released" {
+    install_setuid_program
+    declare -A mains
+    # shellcheck disable=SC2016 # an inner shell expands the quoted code
+    echo './rooted --reuid 0 sh -c "sleep 600 >/dev/null 2>&1 & echo \$! >$1.pid"; : >"$1.ready"; exec sleep 600' >deploy
+    for scene in 124 143; do
+        limit=(--max-runtime 5s)
+        [ $scene = 124 ] || limit=()
+        background sh -c 'exec "$@" 2>"$0"' "err.$scene" \
+            "${nobody[@]}" "$VLOCK_BIN" run -t 1h "${limit[@]}" --kill-after 1s "$K-$scene" -- sh deploy $scene
+        mains[$scene]=$!
+        until_true 30 test -e $scene.ready
+    done
+    kill "${mains[143]}"
+    for scene in 124 143; do
+        ends $scene "${mains[$scene]}"
+        has "err.$scene" "sleep (pid $(<$scene.pid))"
+        has "err.$scene" 'goes on without the lock'
+        is_free "$K-$scene"
+        kill "$(<$scene.pid)"
+    done
+}

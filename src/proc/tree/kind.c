@@ -6,6 +6,8 @@ static enum kind kind_in_session_of_job(const struct process_facts *facts) {
     bool is_attached =
         facts->input == INPUT_OURS || (facts->output != SHARING_NO && facts->input != INPUT_PIPE);
 
+    if (facts->is_left_by_sudo)
+        return KIND_DETACHED;
     if (facts->ignores_hup)
         return facts->listens || facts->has_writer ? KIND_SERVER : KIND_NOHUP;
     if (is_attached)

@@ -30,6 +30,9 @@ static const struct {
     {"server | nohup logger &",
      {IN_JOB, .input = INPUT_PIPE, .has_writer = true, .ignores_hup = true},
      KIND_SERVER},
+    {"sudo sh -c 'server &'",
+     {IN_JOB, .input = INPUT_UNKNOWN, .output = SHARING_UNKNOWN, .is_left_by_sudo = true},
+     KIND_DETACHED},
     {"git credential-cache--daemon", {IN_JOB, .input = INPUT_NULL, .listens = true}, KIND_SERVER},
     {"the guard of a nested run", {OWN_SESSION, .is_guard = true}, KIND_WORKER},
 
