@@ -94,3 +94,15 @@ lasts() {
     finish
     for main in "${mains[@]}"; do ends 0 "$main"; done
 }
+
+# bats test_tags=same
+@test "a rollback's server lives although the run itself is under nohup" {
+    echo 'trap "sleep 0.5; nohup server old ./socket & until [ -s old.pid ]; do sleep 0.05; done; exit 1" TERM
+        : >began; while :; do sleep 0.05; done' >deploy
+    supervised nohup "$VLOCK_BIN" run "$K" -- sh deploy
+    until_true 30 test -e began
+    kill "$MAIN"
+    ends 1 "$MAIN"
+    is_alive old
+    finish
+}

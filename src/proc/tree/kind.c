@@ -1,10 +1,11 @@
 /* kind.c - classifies a descendant of the command by its facts. */
 #include "proc/tree/kind.h"
 
-/* An output that cannot be seen, such as another user's, counts as the run's here. */
+/* An output that cannot be seen, such as another user's, counts as the run's here. nohup
+ * passes on any output but a terminal, so there the run's output is no sign of a worker. */
 static enum kind kind_in_session_of_job(const struct process_facts *facts) {
-    bool is_attached =
-        facts->input == INPUT_OURS || (facts->output != SHARING_NO && facts->input != INPUT_PIPE);
+    bool has_output = facts->output != SHARING_NO && !facts->may_be_nohup;
+    bool is_attached = facts->input == INPUT_OURS || (has_output && facts->input != INPUT_PIPE);
 
     if (facts->is_left_by_sudo)
         return KIND_DETACHED;

@@ -59,6 +59,7 @@ struct process_facts {
     bool ignores_hup;    /* it ignores HUP and the run does not, as under nohup(1) */
     bool listens;        /* on a socket; or a descendant does, as under npm */
     bool is_guard;       /* of a nested run */
+    bool may_be_nohup;   /* it belongs to a rollback, and the run itself ignores HUP */
     /* We may not signal it, and it had lost its parent before the job's first signal. */
     bool is_left_by_sudo;
 };

@@ -33,6 +33,9 @@ static const struct {
     {"sudo sh -c 'server &'",
      {IN_JOB, .input = INPUT_UNKNOWN, .output = SHARING_UNKNOWN, .is_left_by_sudo = true},
      KIND_DETACHED},
+    {"a rollback's nohup server &, in a run under nohup",
+     {IN_JOB, .input = INPUT_NULL, RUNS_OUTPUT, .listens = true, .may_be_nohup = true},
+     KIND_SERVER},
     {"git credential-cache--daemon", {IN_JOB, .input = INPUT_NULL, .listens = true}, KIND_SERVER},
     {"the guard of a nested run", {OWN_SESSION, .is_guard = true}, KIND_WORKER},
 
