@@ -106,3 +106,48 @@ lasts() {
     is_alive old
     finish
 }
+
+# write_script WRAPPER LAST: ./deploy locks itself, starts a copy of itself through WRAPPER, and then runs LAST.
+write_script() {
+    without end first.pid copy.pid copy.done
+    cat >deploy <<SH
+eval "\$(vlock script $K) exit 1"
+[ -z "\$1" ] || exec work copy
+$1 sh deploy copy </dev/null >log 2>&1 &
+until [ -s copy.pid ]; do sleep 0.02; done
+echo \$\$ >first.pid
+$2
+SH
+}
+
+@test "a locked script that has started itself again under setsid or nohup finishes under the lock after HUP" {
+    for wrapper in setsid nohup; do
+        last=
+        [ $wrapper = nohup ] || last='wait'
+        write_script $wrapper "$last"
+        supervised setsid sh deploy
+        until_true 30 test -s first.pid
+        await_monitoring "$MAIN"
+        [ $wrapper = setsid ] || until_true 30 has_ended first
+        lasts 1 is_alive copy # a younger process may count as a rollback
+        kill -HUP -- "-$MAIN"
+        until_true 30 has err 'script'
+        has err 'waiting for a script under this lock'
+        gives 75 run -n "$K" -- true
+        finish
+        wait "$MAIN" || :
+        [ -e copy.done ]
+    done
+}
+
+@test "--max-runtime ends the wait for a detached script, and the run is no success" {
+    write_script setsid 'kill -KILL $$'
+    sed -i 1d deploy
+    sed -i '1s/exec work/exec vlock run --reenter "$K" -- work/' deploy
+    supervised "$VLOCK_BIN" run --max-runtime 5s "$K" -- sh deploy
+    ends 124 "$MAIN"
+    has_ended copy
+    gives 0 status --json "$K"
+    jq -e '.last_success == null' <<<"$output"
+    finish
+}
