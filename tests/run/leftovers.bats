@@ -151,3 +151,46 @@ SH
     jq -e '.last_success == null' <<<"$output"
     finish
 }
+
+# Between the writer and the reader stand many processes, so that the reader has time to see the writer's end.
+# bats test_tags=same
+@test "a loader is killed before it can see the end of its input, after --max-runtime or KILL to vlock" {
+    cat >import <<'SH'
+trap '' TERM
+sleep 1000 >rows &
+for i in $(seq 40); do sleep 1000 & done
+{ : >began; read -r row; : >committed; } <rows &
+wait
+SH
+    mkfifo rows
+    for _ in 1 2 3; do
+        supervised "$VLOCK_BIN" run --max-runtime 1s --kill-after 1ms "$K" -- sh import
+        ends 124 "$MAIN"
+        without began
+        supervised "$VLOCK_BIN" run "$K" -- sh import
+        until_true 30 test -e began
+        kill -KILL "$MAIN"
+        ends 137 "$MAIN"
+        until_true 30 nothing_lives
+        [ ! -e committed ]
+    done
+}
+
+@test "a run that has to kill a script lets the script's keeper release its lock, and not before" {
+    cat >migrate <<'SH'
+vlock acquire -t 10m --keep-alive=$$ "$K-inner" >/dev/null || exit
+trap ': >trapped; while :; do sleep 0.05; done' TERM INT
+: >began
+while :; do sleep 0.05; done
+SH
+    for signal in TERM INT; do
+        without began trapped
+        supervised "$VLOCK_BIN" run -t 10m --signal $signal --kill-after 3s "$K" -- sh migrate
+        until_true 30 test -e began
+        gives 0 break --yes "$K"
+        until_true 30 test -e trapped
+        is_held "$K-inner" || has err killed
+        ends 79 "$MAIN"
+        is_free "$K-inner"
+    done
+}

@@ -124,3 +124,20 @@ start_unkillable_command() {
         kill "$(<$scene.pid)"
     done
 }
+
+# bats test_tags=slow
+@test "a keeper gets no time to release its lock beside a process that the run cannot kill" {
+    install_setuid_program
+    cat >migrate <<'SH'
+"$VLOCK_BIN" acquire -t 1h --keep-alive=$$ --token-file token "$K-inner" || exit
+trap '' TERM
+./rooted --reuid 0 sh -c 'echo $$; exec sleep 600'
+SH
+    background "${nobody[@]}" "$VLOCK_BIN" run -t 1h --kill-after 100ms "$K" -- sh migrate
+    main=$!
+    until_true 30 test -s out
+    gives 0 break --yes "$K"
+    ends 79 "$main"
+    is_held "$K-inner"
+    kill -KILL "$(<out)"
+}
