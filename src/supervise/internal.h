@@ -75,6 +75,9 @@ void stop_tree(struct supervised *s, int64_t kill_at_ms);
 /* Like stop_tree(), but first selects what `vlock stop` or --max-runtime concerns. */
 void stop_job(struct supervised *s, int64_t kill_at_ms);
 
+/* Names the processes that stop_job() has ended with the command, and that may be daemons. */
+void stop_warn_of_ended_daemons(const struct supervised *s);
+
 /* Ends STAGE_STOPPING, so that what is left gets a stop of its own. A lost lock keeps its deadline.
  */
 void stop_end(struct supervised *s);

@@ -194,3 +194,50 @@ SH
         is_free "$K-inner"
     done
 }
+
+# Starts three daemons in different ways, a keeper, and a tool for which it waits.
+write_restart() {
+    without ./*.pid
+    cat >restart <<'SH'
+setsid -f sh -c 'work forked &' </dev/null >log 2>&1
+setsid work leader </dev/null >log 2>&1 &
+nohup work nohup >log 2>&1 &
+vlock acquire -t 10m --keep-alive=$$ "$K-inner" >/dev/null
+until [ -s forked.pid ] && [ -s leader.pid ] && [ -s nohup.pid ]; do sleep 0.02; done
+work tool
+SH
+}
+
+@test "a stop, a lost lock and --max-runtime name the daemons that they end, and no other process" {
+    for way in stop break kill max-runtime; do
+        write_restart
+        case $way in
+        kill) options=(--signal KILL) ;;
+        max-runtime) options=(--max-runtime 5s) ;;
+        *) options=() ;;
+        esac
+        supervised "$VLOCK_BIN" run "${options[@]}" "$K" -- sh restart
+        until_true 30 test -s tool.pid
+        [ $way = max-runtime ] || gives 0 "${way/kill/stop}" --yes "$K"
+        if [ $way = max-runtime ]; then ends 124 "$MAIN"; else ends 79 "$MAIN"; fi
+        grep 'the stop has also ended' err >warning
+        for daemon in forked leader nohup; do
+            has warning "work (pid $(<$daemon.pid))"
+            has_ended $daemon
+        done
+        not has warning more
+        await_keepers
+    done
+    gives 124 run --max-runtime 1s "$K" -- sh -c 'work one | work two; :'
+    hides 'also ended'
+}
+
+# bats test_tags=same
+@test "timeout(1) in place of --max-runtime spares a daemon" {
+    supervised "$VLOCK_BIN" run "$K" -- timeout 1h sh -c 'echo $PPID >timeout.pid; setsid -f work daemon >log 2>&1; work tool'
+    until_true 30 test -s daemon.pid -a -s tool.pid
+    kill -ALRM "$(<timeout.pid)"
+    ends 124 "$MAIN"
+    is_alive daemon
+    finish
+}
