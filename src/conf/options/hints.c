@@ -93,7 +93,7 @@ static const struct {
     {"p", FOR_STORES, "put the port into the URL: -u valkey://host:port"},
     {"port", FOR_STORES, "put the port into the URL: -u valkey://host:port"},
     {"host", FOR_STORES, "put the host into the URL: -u valkey://host"},
-    {"db", FOR_STORES, "put the database into the URL: -u valkey://host/1"},
+    {"db", FOR_STORES, "put the database into the URL: -u valkey://host/7"},
     {"a", TAKES, NO_PASSWORD},
     {"pass", FOR_STORES, NO_PASSWORD},
     {"password", FOR_STORES, NO_PASSWORD},
