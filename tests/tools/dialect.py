@@ -34,6 +34,7 @@ DIALECTS = {
     "redict": {"info": "redict_version:7.3.6"},
     "no-info": {"commands": ["INFO"]},
     "no-wait": {"commands": ["WAIT"]},
+    "hangs-up-at-wait": {"hangs_up_at": "WAIT"},
     # The lines about replicas in INFO. In those of Kvrocks, `lag` counts writes.
     "kvrocks-replicas": {"replica_line": "offset=%1,lag=100"},
     "dragonfly-replicas": {"replica_line": "state=online,lag=0"},
@@ -189,6 +190,8 @@ def serve_client(client, log, lua):
         try:
             while words := resp.read(stream).value:
                 log.write(words[0].upper() + b"\n")
+                if words[0].upper().decode() == DIALECT.get("hangs_up_at"):
+                    break
                 words = translate_command(words, database)
                 if words[0].upper() == b"SELECT" and 0 <= int(words[1]) < 16:
                     database = words[1]
