@@ -38,6 +38,7 @@ struct servers {
     int expires_ms;     /* if not 0: when the lease ends, whatever a script asks for */
     bool says_no;       /* the verdict of each script */
     bool is_proxy;      /* it closes the connection at an unknown command */
+    bool needs_replica; /* the primary has min-replicas-to-write */
     int down;           /* the port of a primary that cannot be reached */
     struct fake_sentinel sentinels[3];
     int until_ms; /* if not 0: from then on, the state is `then`, or healthy if that is NULL */
@@ -143,6 +144,8 @@ static void add_info(char *reply) {
         if (servers.lag_ms[i] != GONE)
             append(info, "\r\nslave%d:ip=a,state=online,offset=%" PRId64 ",lag=0", i,
                    clock_now_ms() - servers.lag_ms[i]);
+    if (*info && servers.needs_replica)
+        append(info, "\r\nmin_slaves_good_slaves:1");
     if (*info)
         append(info, "\r\nmaster_repl_offset:%" PRId64 "\r\n", clock_now_ms());
     add_string(reply, info);
