@@ -62,3 +62,13 @@ uint64_t local_count_grants_without_result(const struct local_txn *txn) {
         count += !txn->group->rows[i].reported;
     return count;
 }
+
+/* Takes the name from the last result: while the stop marker holds the exclusive lock, the last
+ * result is that of the stopped run. */
+void local_get_stopped_holder_name(const struct local_txn *txn, char name[TOKEN_MAX_BYTES + 1]) {
+    const struct record *record = &txn->record;
+    const struct run_result *last = &record->job_state.history.last;
+    bool is_named = text_begins(record->token, STORE_STOP_MARKER) && last->fence == record->fence;
+
+    stpcpy(name, txn->held && is_named ? last->who : "");
+}

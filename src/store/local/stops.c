@@ -82,16 +82,6 @@ void local_stop_holder(struct local_txn *txn, const char *by) {
     txn->changed = txn->group_changed = true;
 }
 
-/* Takes the name from the last result: while the stop marker holds the exclusive lock, the last
- * result is that of the stopped run. */
-void local_get_stopped_holder_name(const struct local_txn *txn, char name[TOKEN_MAX_BYTES + 1]) {
-    const struct record *record = &txn->record;
-    const struct run_result *last = &record->job_state.history.last;
-    bool is_named = text_begins(record->token, STORE_STOP_MARKER) && last->fence == record->fence;
-
-    stpcpy(name, txn->held && is_named ? last->who : "");
-}
-
 void local_stop_fill_answer(const struct local_txn *txn, struct answer *out) {
     const struct run_result *last = &txn->record.job_state.history.last;
 
