@@ -1,10 +1,12 @@
 /* clocks.c - estimates the wall time from the members' clocks, of which a minority may be wrong.
  *
  * Results and --once use this estimate. Ballots and fences use the highest clock instead
- * (rules_max_clock_us), because they must never decrease. */
+ * (round_max_clock_us), because they must never decrease. */
 #include <stdlib.h>
 
 #include "store/quorum/internal.h"
+
+enum { SLACK_MS = 250 }; /* the tolerance between two members' times, besides the latency */
 
 static int compare_int64(const void *a, const void *b) {
     int64_t one = *(const int64_t *)a, other = *(const int64_t *)b;
@@ -27,8 +29,12 @@ static int64_t median_clock_offset_us(const struct ballot *b) {
     return clocks_us[count / 2];
 }
 
+int64_t clocks_tolerance_ms(const struct ballot *b) {
+    return SLACK_MS + b->trip_ms;
+}
+
 static bool is_near_median(const struct ballot *b, int64_t clock_us, int64_t middle_us) {
-    return llabs(clock_us - middle_us) <= 1000 * timing_lease_tolerance_ms(b);
+    return llabs(clock_us - middle_us) <= 1000 * clocks_tolerance_ms(b);
 }
 
 /* Network latency makes every member's clock look slow, so use the highest reading near the

@@ -59,7 +59,7 @@ bool forward_begin(struct ballot *b, int64_t now_ms) {
             peer->reply = (struct member_reply){.fence = b->request.fence, .place = -1};
         peer->reply.yes = peer->failed = false;
         if (queue ? peer == queue : should_forward_to(b, peer, fenced)) {
-            ballot_send_to(b, i, PEER_DO_FORWARD, now_ms);
+            round_send_to(b, i, PEER_DO_FORWARD, now_ms);
         } else if (queue || b->request.kind == REQ_LIST) {
             peer->failed = !queue;
             peer->state = queue ? PEER_IDLE : PEER_UNREACHABLE;
@@ -97,7 +97,7 @@ static void finish_request(struct ballot *b, enum outcome outcome,
             peer->reply.foreign_key)
             like = &peer->reply;
     if (like)
-        foreign_report_holder_in_answer(b, summary, like);
+        answer_from_foreign_key(b, summary, like);
     else
         answer_from_newest(b, summary);
     b->outcome = outcome;
@@ -110,10 +110,10 @@ static void await_waiter_list(struct ballot *b, const struct round_summary *summ
     if (summary->replied)
         b->phase = PHASE_ANSWERED;
     else if (b->tries == b->membership->count && !summary->open)
-        ballot_fail(b, FAIL_MEMBER_ERROR, 0);
+        round_fail_request(b, FAIL_MEMBER_ERROR, 0);
     else if (b->tries < b->membership->count &&
              !timing_awaits_pending_members(b, PATIENCE_MS, now_ms) && ++b->tries)
-        ballot_begin_read(b, now_ms);
+        round_begin_read(b, now_ms);
 }
 
 /* Finishes a forwarded request once a majority has replied. That is enough for a listing, because
@@ -139,6 +139,6 @@ void forward_step(struct ballot *b, int64_t now_ms) {
         else if (ends)
             finish_request(b, DONE, &summary);
         else if (!summary.open)
-            ballot_fail(b, FAIL_FEW_VOTES, summary.yes);
+            round_fail_request(b, FAIL_FEW_VOTES, summary.yes);
     }
 }

@@ -124,7 +124,7 @@ static void test_waiting_after_a_refused_write(void) {
               cases[i].title);
     }
     set_round((struct request){.kind = REQ_PEEK}, (const struct peer[]){DOWN, DOWN, DOWN});
-    ballot_begin_read(&b, NOW_MS);
+    round_begin_read(&b, NOW_MS);
     check(timing_awaits_pending_members(&b, PATIENCE_MS, NOW_MS),
           "a new round awaits members that have failed in the last");
 }
