@@ -3,10 +3,10 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "session/internal.h"
+#include "session/handles_internal.h"
 
 static struct handle *find_handle_by_acquire_id(const struct session *s, const char *id) {
-    struct table_entry *entry = table_first(&s->cancellable_handles, text_hash(id, strlen(id)));
+    struct table_entry *entry = table_first(&s->handles.cancellable, text_hash(id, strlen(id)));
 
     for (; entry; entry = table_next(entry))
         if (strcmp(((const struct handle *)entry->owner)->grant->id, id) == 0)
@@ -14,16 +14,7 @@ static struct handle *find_handle_by_acquire_id(const struct session *s, const c
     return NULL;
 }
 
-struct task *session_find_task(const struct session *s, const char *id) {
-    const struct table_entry *entry = table_first(&s->tasks, text_hash(id, strlen(id)));
-
-    for (; entry; entry = table_next(entry))
-        if (strcmp(((const struct task *)entry->owner)->id, id) == 0)
-            return entry->owner;
-    return NULL;
-}
-
-void session_on_id_reused(struct session *s, const char *id) {
+void handles_on_id_reused(struct session *s, const char *id) {
     struct handle *grant = find_handle_by_acquire_id(s, id);
 
     if (grant)
@@ -34,19 +25,18 @@ void session_on_id_reused(struct session *s, const char *id) {
 static void cancel_queued_task(struct session *s, struct handle *h, struct task *task,
                                struct task *canceller) {
     handle_remove_task(h, task);
-    session_answer_word(s, task, EXIT_BUSY, "cancelled");
-    session_answer_cancel(s, canceller, EXIT_DONE, "cancelled", h->text);
+    task_answer_word(s, task, EXIT_BUSY, "cancelled");
+    task_answer_cancel(s, canceller, EXIT_DONE, "cancelled", h->text);
     handle_run_queue(s, h);
 }
 
-void session_cancel(struct session *s, struct task *task) {
-    struct task *other = session_find_task(s, task->name);
+void handles_cancel(struct session *s, struct task *task) {
+    struct task *other = task_find(&s->tasks, task->name);
     struct handle *h = other && other->verb == VERB_ACQUIRE ? handle_find(s, other->handle) : NULL;
     struct handle *grant = other ? NULL : find_handle_by_acquire_id(s, task->name);
 
     if (other && other->verb == VERB_WAIT) {
-        other->canceller = task; /* the cancel is answered together with the wait */
-        session_query_abort(s, other, EXIT_BUSY, "cancelled");
+        query_cancel_wait(s, other, task);
     } else if (h && h->task == other && !other->cancelled) {
         other->cancelled = true;
         other->canceller = task;
@@ -60,6 +50,6 @@ void session_cancel(struct session *s, struct task *task) {
         handle_insert_task(grant, task, NULL);
         handle_run_queue(s, grant);
     } else {
-        session_answer_cancel(s, task, EXIT_NO, "unknown", NULL);
+        task_answer_cancel(s, task, EXIT_NO, "unknown", NULL);
     }
 }

@@ -4,10 +4,11 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "session/internal.h"
+#include "lock/note.h"
+#include "session/handles_internal.h"
 
 struct handle *handle_find(const struct session *s, const char *name) {
-    struct table_entry *entry = table_first(&s->handles, text_hash(name, strlen(name)));
+    struct table_entry *entry = table_first(&s->handles.by_name, text_hash(name, strlen(name)));
 
     for (; entry; entry = table_next(entry))
         if (strcmp(((struct handle *)entry->owner)->text, name) == 0)
@@ -17,32 +18,45 @@ struct handle *handle_find(const struct session *s, const char *name) {
 
 struct handle *handle_new(struct session *s, const char *name) {
     size_t bytes = strlen(name) + 1;
-    struct handle *h =
-        timers_reserve(&s->timers, s->handles.count + 1) ? calloc(1, sizeof *h + bytes) : NULL;
+    struct handle *h = timers_reserve(&s->handles.timers, s->handles.by_name.count + 1)
+                           ? calloc(1, sizeof *h + bytes)
+                           : NULL;
 
     if (!h)
         return NULL;
     memcpy(h->text, name, bytes);
     h->timer.owner = h;
     h->by_handle = (struct table_entry){.owner = h, .hash = text_hash(name, strlen(name))};
-    table_add(&s->handles, &h->by_handle);
+    table_add(&s->handles.by_name, &h->by_handle);
     return h;
+}
+
+void handle_insert_task(struct handle *h, struct task *task, struct task *prev) {
+    task->prev = prev;
+    task->next = prev ? prev->next : h->first;
+    *(prev ? &prev->next : &h->first) = task;
+    *(task->next ? &task->next->prev : &h->last) = task;
+}
+
+void handle_remove_task(struct handle *h, struct task *task) {
+    *(task->prev ? &task->prev->next : &h->first) = task->next;
+    *(task->next ? &task->next->prev : &h->last) = task->prev;
 }
 
 void handle_make_uncancellable(struct session *s, struct handle *h) {
     if (h->cancellable)
-        table_remove(&s->cancellable_handles, &h->by_id);
+        table_remove(&s->handles.cancellable, &h->by_id);
     h->cancellable = false;
 }
 
 void handle_free_if_unused(struct session *s, struct handle *h) {
     if (h->state != HANDLE_IDLE || h->task || h->first)
         return;
-    table_remove(&s->handles, &h->by_handle);
+    table_remove(&s->handles.by_name, &h->by_handle);
     free(h);
 }
 
-struct handle *session_find_and_mark_handle_used(struct session *s, const char *name) {
+struct handle *handle_find_and_mark_used(struct session *s, const char *name) {
     struct handle *h = handle_find(s, name);
 
     if (h) {
@@ -53,12 +67,6 @@ struct handle *session_find_and_mark_handle_used(struct session *s, const char *
 }
 
 /* ---- the lock of a handle ---- */
-
-int64_t session_reply_deadline_ms(const struct session *s) {
-    int64_t answer_by_ms = connect_deadline_ms(s->set->connect);
-
-    return s->stage == SESSION_CLOSING ? clock_earlier(answer_by_ms, s->close_by_ms) : answer_by_ms;
-}
 
 int64_t handle_lease_left_ms(const struct handle *h) {
     int64_t left = lock_ends_ms(&h->lock) - clock_now_ms();
@@ -101,16 +109,16 @@ bool handle_must_wait_for_steps(struct session *s, struct handle *h) {
         }
         *grant->steps = roster_borrow();
         roster_open(grant->steps, &key, *grant->file ? grant->file : NULL);
-        if (++s->rosters > MAX_ROSTERS && !steps_any_running(grant->steps)) {
+        if (++s->handles.rosters > MAX_ROSTERS && !steps_any_running(grant->steps)) {
             handle_allow_steps(s, h);
             return false;
         }
     }
     if (!steps_request_stop_and_check_if_any_left(grant->steps))
         return false;
-    timers_set(&s->timers, &h->timer, now_ms + STEPS_AGAIN_MS);
+    timers_set(&s->handles.timers, &h->timer, now_ms + STEPS_AGAIN_MS);
     if (s->stage == SESSION_CLOSING) /* the wait for the steps does not count */
-        s->close_by_ms = clock_after(now_ms + STEPS_AGAIN_MS, s->set->connect->reply_timeout_ms);
+        session_count_closing_time_from(s, now_ms + STEPS_AGAIN_MS);
     return true;
 }
 
@@ -120,26 +128,35 @@ void handle_allow_steps(struct session *s, struct handle *h) {
     roster_close(h->grant->steps);
     free(h->grant->steps);
     h->grant->steps = NULL;
-    s->rosters--;
+    s->handles.rosters--;
 }
 
 void handle_begin_release(struct session *s, struct handle *h) {
     h->was_lost = h->state == HANDLE_LOST;
     h->released_in_time = !lock_has_expired(&h->lock, clock_now_ms());
     h->state = HANDLE_RELEASING;
-    timers_set(&s->timers, &h->timer, CLOCK_NEVER);
+    timers_set(&s->handles.timers, &h->timer, CLOCK_NEVER);
     lock_release(&h->lock, connect_deadline_ms(s->set->connect));
 }
 
 void handle_reset_to_idle(struct session *s, struct handle *h) {
     handle_make_uncancellable(s, h);
-    timers_set(&s->timers, &h->timer, CLOCK_NEVER);
+    timers_set(&s->handles.timers, &h->timer, CLOCK_NEVER);
     store_lock_free(h->lock.at);
     h->lock.at = NULL;
     handle_allow_steps(s, h);
     free(h->grant);
     h->grant = NULL;
     h->state = HANDLE_IDLE;
+}
+
+struct task *handle_take_task(struct session *s, struct handle *h) {
+    struct task *task = h->task;
+
+    if (task)
+        query_cancel(s, task);
+    h->task = NULL;
+    return task;
 }
 
 void handle_answer_task(struct session *s, struct handle *h, int status, const char *word,
@@ -150,10 +167,64 @@ void handle_answer_task(struct session *s, struct handle *h, int status, const c
                                 .ttl_ms = ttl_ms,
                                 .handle = h->text,
                                 .name = h->lock.name,
-                                .message = session_failure_message(word),
+                                .message = task_failure_message(word),
                                 .acquired = h->task->verb == VERB_ACQUIRE ? &h->lock : NULL};
-    struct task *task = h->task;
 
-    h->task = NULL;
-    session_answer(s, task, &reply);
+    task_answer(s, handle_take_task(s, h), &reply);
+}
+
+const struct lock *handles_use_lock(struct session *s, const char *name) {
+    const struct handle *h = handle_find_and_mark_used(s, name);
+
+    return h && h->grant && h->state != HANDLE_ABANDONED ? &h->lock : NULL;
+}
+
+/* ---- all handles ---- */
+
+bool handles_init(struct handles *handles, long pid) {
+    note_make_default(handles->note, NULL, pid);
+    return timers_reserve(&handles->timers, 1);
+}
+
+bool handles_are_all_lost(const struct session *s) {
+    for (struct table_entry *entry = table_walk(&s->handles.by_name, NULL); entry;
+         entry = table_walk(&s->handles.by_name, entry))
+        if (((struct handle *)entry->owner)->state != HANDLE_LOST)
+            return false;
+    return s->handles.by_name.count != 0;
+}
+
+bool handles_any_releasing(const struct session *s) {
+    for (struct table_entry *entry = table_walk(&s->handles.by_name, NULL); entry;
+         entry = table_walk(&s->handles.by_name, entry))
+        if (((struct handle *)entry->owner)->state == HANDLE_RELEASING)
+            return true;
+    return false;
+}
+
+int64_t handles_shortest_lease_ms(const struct session *s) {
+    int64_t now_ms = clock_now_ms(), ends_ms = CLOCK_NEVER;
+
+    for (struct table_entry *entry = table_walk(&s->handles.by_name, NULL); entry;
+         entry = table_walk(&s->handles.by_name, entry)) {
+        const struct handle *h = entry->owner;
+
+        if (h->state == HANDLE_HELD || h->state == HANDLE_CHANGING)
+            ends_ms = clock_earlier(ends_ms, lock_ends_ms(&h->lock));
+    }
+    return ends_ms == CLOCK_NEVER ? 0 : ends_ms > now_ms ? ends_ms - now_ms : 1;
+}
+
+void handles_free(struct session *s) {
+    for (struct table_entry *entry = table_walk(&s->handles.by_name, NULL), *next; entry;
+         entry = next) {
+        struct handle *h = entry->owner;
+
+        next = table_walk(&s->handles.by_name, entry);
+        handle_reset_to_idle(s, h);
+        free(h);
+    }
+    table_free(&s->handles.by_name);
+    table_free(&s->handles.cancellable);
+    timers_free(&s->handles.timers);
 }

@@ -1,11 +1,13 @@
 /* lock.c - what happens to a handle's lock once it is held: extend, reacquire, loss, and the result
  * of a release. handle.c starts a release, and acquire.c acquires the lock. */
+#include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/text.h"
 #include "lock/holder.h"
-#include "session/internal.h"
+#include "session/file.h"
+#include "session/handles_internal.h"
 
 enum {
     RELEASE_RETRY_MS = 1000, /* interval between attempts to release an ABANDONED lock */
@@ -13,6 +15,13 @@ enum {
      * another connection, but not two. */
     UNCONFIRMED_RENEWALS = 2
 };
+
+/* Returns the deadline for a request that begins now. */
+static int64_t reply_deadline_ms(const struct session *s) {
+    int64_t answer_by_ms = connect_deadline_ms(s->set->connect);
+
+    return s->stage == SESSION_CLOSING ? clock_earlier(answer_by_ms, s->close_by_ms) : answer_by_ms;
+}
 
 /* ---- locks that are given up, but perhaps not free ---- */
 
@@ -27,19 +36,37 @@ static int64_t latest_expiry_ms(const struct handle *h) {
     return ends_ms;
 }
 
-void session_record_unreleased_lock(struct session *s, const struct handle *h) {
+/* Counts a lock whose release the store did not confirm, for the warning and the status at exit. */
+static void record_unreleased_lock(struct session *s, const struct handle *h) {
     int64_t ends_ms = latest_expiry_ms(h);
 
     if (h->was_lost)
         return;
-    s->unreleased++;
-    if (ends_ms > s->unreleased_until_ms)
-        s->unreleased_until_ms = ends_ms;
+    s->handles.unreleased++;
+    if (ends_ms > s->handles.unreleased_until_ms)
+        s->handles.unreleased_until_ms = ends_ms;
+}
+
+void handles_withdraw_and_count_unreleased(struct session *s) {
+    struct pollset pollset = {.deadline_ms = CLOCK_NEVER};
+
+    for (struct table_entry *entry = table_walk(&s->handles.by_name, NULL); entry;
+         entry = table_walk(&s->handles.by_name, entry)) {
+        struct handle *h = entry->owner;
+
+        if (h->state == HANDLE_ACQUIRING && h->lock.fsm.state == FSM_ACQUIRING)
+            lock_cancel(&h->lock);
+        if (h->state != HANDLE_IDLE && h->state != HANDLE_LOST)
+            record_unreleased_lock(s, h);
+    }
+    store_before_sleep(s->set->store, &pollset);          /* sends the withdrawals */
+    if (s->handles.unreleased_until_ms <= clock_now_ms()) /* all their leases have expired by now */
+        s->handles.unreleased = 0;
 }
 
 void handle_retry_release(struct session *s, struct handle *h) {
-    timers_set(&s->timers, &h->timer, CLOCK_NEVER);
-    lock_resend_release_or_withdrawal(&h->lock, session_reply_deadline_ms(s));
+    timers_set(&s->handles.timers, &h->timer, CLOCK_NEVER);
+    lock_resend_release_or_withdrawal(&h->lock, reply_deadline_ms(s));
 }
 
 /* Finishes a release, or the withdrawal of an acquire, and makes the handle IDLE. If the store did
@@ -52,14 +79,14 @@ static void finish_or_retry_release(struct session *s, struct handle *h, bool go
     if (h->state != HANDLE_ABANDONED)
         h->unreleased_until_ms = latest_expiry_ms(h);
     if (!gone && s->stage != SESSION_OPEN)
-        session_record_unreleased_lock(s, h);
+        record_unreleased_lock(s, h);
     if (gone || s->stage != SESSION_OPEN || h->was_lost || now_ms >= h->unreleased_until_ms) {
         handle_reset_to_idle(s, h);
         return;
     }
     handle_make_uncancellable(s, h);
     h->state = HANDLE_ABANDONED;
-    timers_set(&s->timers, &h->timer, now_ms + RELEASE_RETRY_MS);
+    timers_set(&s->handles.timers, &h->timer, now_ms + RELEASE_RETRY_MS);
 }
 
 /* Logs the result of a release. Skips a lock that the client never got, and one whose loss was
@@ -79,8 +106,7 @@ static void log_release_and_remove_token_file(struct session *s, const struct ha
  * release, back at the head of the queue. */
 static void requeue_acquire(struct session *s, struct handle *h) {
     handle_reset_to_idle(s, h);
-    handle_insert_task(h, h->task, NULL);
-    h->task = NULL;
+    handle_insert_task(h, handle_take_task(s, h), NULL);
 }
 
 /* Handles the result of a retried release. A new acquire on the same handle may be waiting in
@@ -97,33 +123,32 @@ static void on_release_retried(struct session *s, struct handle *h, bool gone) {
         return;
     }
     if (waits && now_ms < task->deadline_ms) {
-        timers_set(&s->timers, &h->timer, now_ms + RELEASE_RETRY_MS);
+        timers_set(&s->handles.timers, &h->timer, now_ms + RELEASE_RETRY_MS);
         return;
     }
-    h->task = NULL;
+    handle_take_task(s, h);
     if (waits)
-        session_answer_word(s, task, EXIT_UNREACHABLE, "unreachable");
+        task_answer_word(s, task, EXIT_UNREACHABLE, "unreachable");
     else if (task)
-        session_answer_word(s, task, EXIT_BUSY, task->cancelled ? "cancelled" : "ending");
+        task_answer_word(s, task, EXIT_BUSY, task->cancelled ? "cancelled" : "ending");
     finish_or_retry_release(s, h, gone);
 }
 
 /* ---- what was released or withdrawn ---- */
 
 static void answer_cancel(struct session *s, struct handle *h, struct task *task, bool gone) {
-    session_answer_cancel(s, task, gone ? EXIT_DONE : EXIT_UNREACHABLE,
-                          gone ? "cancelled" : "unanswered", h->text);
+    task_answer_cancel(s, task, gone ? EXIT_DONE : EXIT_UNREACHABLE,
+                       gone ? "cancelled" : "unanswered", h->text);
 }
 
 /* Answers a withdrawn acquire, and the `cancel` that caused the withdrawal, if any. */
 static void on_acquire_withdrawn(struct session *s, struct handle *h, bool gone) {
-    struct task *task = h->task, *canceller = task ? task->canceller : NULL;
+    struct task *task = handle_take_task(s, h), *canceller = task ? task->canceller : NULL;
 
-    h->task = NULL;
     if (task) {
         handle_log_acquire(s, h, task, STOPPED, EXIT_BUSY);
         task->canceller = NULL;
-        session_answer_word(s, task, EXIT_BUSY, task->cancelled ? "cancelled" : "ending");
+        task_answer_word(s, task, EXIT_BUSY, task->cancelled ? "cancelled" : "ending");
     }
     if (canceller)
         answer_cancel(s, h, canceller, gone);
@@ -134,17 +159,14 @@ static void on_acquire_withdrawn(struct session *s, struct handle *h, bool gone)
  * previous state, HELD or LOST. */
 static void keep_lock_after_failed_release(struct session *s, struct handle *h,
                                            const struct store_event *by) {
-    struct task *task = h->task;
-
-    h->task = NULL;
-    session_answer_error(s, task, &by->why);
+    task_answer_error(s, handle_take_task(s, h), &by->why);
     handle_allow_steps(s, h);
     h->state = h->was_lost ? HANDLE_LOST : HANDLE_HELD;
     if (h->was_lost)
         return;
     h->unconfirmed = by->outcome == UNSURE ? UNCONFIRMED_RENEWALS : 0;
     lock_resume_holding(&h->lock);
-    timers_set(&s->timers, &h->timer, clock_now_ms() + LOCK_WATCH_AFTER_MS);
+    timers_set(&s->handles.timers, &h->timer, clock_now_ms() + LOCK_WATCH_AFTER_MS);
 }
 
 /* Returns true if the lease merely expired while the release was in flight. That does not count as
@@ -172,13 +194,12 @@ static void on_released(struct session *s, struct handle *h, const struct store_
     } else if (task && task->verb == VERB_RELEASE && !gone) {
         keep_lock_after_failed_release(s, h, by);
     } else {
-        s->lost = s->lost || (!task && lost && !h->was_lost && h->lock.fence);
+        s->handles.lost = s->handles.lost || (!task && lost && !h->was_lost && h->lock.fence);
         if (task && task->verb == VERB_RELEASE) {
             handle_answer_task(s, h, lost ? EXIT_NOT_OWNED : EXIT_DONE, lost ? "lost" : "released",
                                0);
         } else if (task) {
-            h->task = NULL;
-            answer_cancel(s, h, task, gone);
+            answer_cancel(s, h, handle_take_task(s, h), gone);
         }
         finish_or_retry_release(s, h, gone);
     }
@@ -191,15 +212,13 @@ void handle_begin_ttl_change(struct session *s, struct handle *h) {
     struct error why = {0};
 
     if (token_make_id(task->store_id, &why) != DONE) {
-        h->task = NULL;
-        session_answer_error(s, task, &why);
+        task_answer_error(s, handle_take_task(s, h), &why);
         return;
     }
     h->state = HANDLE_CHANGING;
     lock_change_lease(&h->lock,
                       task->verb == VERB_EXTEND && !task->replace ? REQ_EXTEND : REQ_RESET,
-                      task->ms ? task->ms : h->lock.ttl_ms, task->store_id,
-                      session_reply_deadline_ms(s));
+                      task->ms ? task->ms : h->lock.ttl_ms, task->store_id, reply_deadline_ms(s));
 }
 
 static void on_ttl_changed(struct session *s, struct handle *h, const struct store_event *by) {
@@ -211,8 +230,7 @@ static void on_ttl_changed(struct session *s, struct handle *h, const struct sto
                            by->answer.ttl_ms);
         return;
     }
-    h->task = NULL;
-    session_answer_error(s, task, &by->why);
+    task_answer_error(s, handle_take_task(s, h), &by->why);
 }
 
 /* ---- losses ---- */
@@ -249,11 +267,11 @@ static void on_lost(struct session *s, struct handle *h, const struct store_even
                              lock_has_expired(&h->lock, clock_now_ms()));
     else if (h->lock.fsm.expires)
         text_copy(text, sizeof text, "the lease has expired", strlen("the lease has expired"));
-    timers_set(&s->timers, &h->timer, CLOCK_NEVER);
+    timers_set(&s->handles.timers, &h->timer, CLOCK_NEVER);
     h->state = HANDLE_LOST;
     h->used_by_client = h->unconfirmed; /* the client had already asked to release the lock */
     event_log_write_lock(&s->set->events, "lost", EXIT_NOT_OWNED, &h->lock);
-    session_write_reply(s, NULL, &reply);
+    replies_add(&s->replies, NULL, &reply);
     messages.name = h->text;
     message_note(&messages, "%s", text);
     if (h->task)

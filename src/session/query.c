@@ -1,8 +1,8 @@
-/* query.c - the read-only requests: owned, locked, status, wait. Each has its own store_lock, so no
- * query waits for another.
+/* query.c - sends the read-only requests, and answers them.
  *
  * Of all waits for the same lock, only one subscribes to the store's notifications, and its reply
  * "free" ends them all. Otherwise each change of the lock would cost one request for each wait. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,13 +14,14 @@
 #include "lock/holder.h"
 #include "lock/lock_fsm.h"
 #include "lock/report.h"
-#include "session/internal.h"
+#include "session/file.h"
+#include "session/state.h"
 
 struct query {
     struct lock lock; /* never acquired; it only receives the store's replies (LOCK_ANSWERED) */
     struct task *task;
     struct request request;
-    /* The entry in the hash table s->waits. It is in that table once `replied` is true. */
+    /* The entry in the hash table s->queries.waits. It is in that table once `replied` is true. */
     struct table_entry by_key;
     int64_t held_ms; /* when the store last told this `wait` that the lock is held */
     bool replied;    /* the store has answered this `wait` at least once */
@@ -35,7 +36,7 @@ struct query {
 
 /* Returns another `wait` request that is waiting for the same lock, or NULL. */
 static struct query *find_other_waiter(const struct session *s, const struct query *query) {
-    struct table_entry *entry = table_first(&s->waits, query->by_key.hash);
+    struct table_entry *entry = table_first(&s->queries.waits, query->by_key.hash);
 
     for (; entry; entry = table_next(entry))
         if (entry->owner != query && strcmp(((struct query *)entry->owner)->text, query->text) == 0)
@@ -51,10 +52,10 @@ static void free_query(struct session *s, struct query *query) {
         store_wake_at(successor->lock.at, 0);
     }
     if (query->replied)
-        table_remove(&s->waits, &query->by_key);
+        table_remove(&s->queries.waits, &query->by_key);
     store_lock_free(query->lock.at);
     free(query);
-    s->queries--;
+    s->queries.count--;
 }
 
 /* Sends the query, or sends it again. A wait keeps retrying during an outage, unless it has no
@@ -78,50 +79,31 @@ static void send_query(struct session *s, struct query *query) {
     store_begin(query->lock.at, &query->request, answer_by_ms);
 }
 
-void session_begin_query(struct session *s, struct task *task) {
-    const struct handle *h =
-        task->verb == VERB_OWNED ? session_find_and_mark_handle_used(s, task->handle) : NULL;
-    bool holds = h && h->grant && h->state != HANDLE_ABANDONED;
-    const char *key = holds ? h->grant->key : "", *token = holds ? h->lock.token : "";
-    const char *prefix = h ? "" : s->set->prefix;
-    size_t key_bytes = strlen(prefix) + strlen(h ? key : task->name) + 1;
+/* Asks about the key `prefix` + `name`, and whether `token` holds it unless that is "". */
+static void begin_query(struct session *s, struct task *task, const char *prefix, const char *name,
+                        const char *token) {
+    size_t key_bytes = strlen(prefix) + strlen(name) + 1;
     bool lists = task->verb == VERB_STATUS && s->set->json;
-    const struct inherited *enclosing = inherited_find(inherited_all(), FROM_RUN, task->name, NULL);
     struct query *query;
 
-    /* If this session runs under a `vlock run` of the same lock, send that run's token to detect a
-     * deadlock. If that run is one of several holders, the store names it only when asked with its
-     * token. */
-    if (task->verb == VERB_WAIT || task->verb == VERB_ACQUIRE)
-        token = enclosing ? enclosing->lock.token : "";
-    if (session_file_unchecked_old_token(task))
-        token = session_file_unchecked_old_token(task);
-    if (task->verb == VERB_ACQUIRE && !*token)
-        return;
-    if (task->verb == VERB_OWNED && !*token) { /* there is no such lock */
-        session_answer_word(s, task, EXIT_NO, "no");
-        return;
-    }
-    if (task->verb == VERB_WAIT && s->stage != SESSION_OPEN) {
-        session_answer_word(s, task, EXIT_BUSY, "ending");
-        return;
-    }
     /* All `status` queries share one buffer for the details, because each answer is written before
      * the next reply is read. */
-    if (lists && !s->details)
-        s->details = calloc(1, sizeof *s->details);
-    query = lists && !s->details ? NULL : calloc(1, sizeof *query + key_bytes + strlen(token) + 1);
+    if (lists && !s->queries.details)
+        s->queries.details = calloc(1, sizeof *s->queries.details);
+    query = lists && !s->queries.details ? NULL
+                                         : calloc(1, sizeof *query + key_bytes + strlen(token) + 1);
     if (!query) {
         s->no_memory = true;
         return;
     }
-    snprintf(query->text, key_bytes, "%s%s", prefix, h ? key : task->name);
+    snprintf(query->text, key_bytes, "%s%s", prefix, name);
     memcpy(query->text + key_bytes, token, strlen(token) + 1);
     query->task = task;
     query->state.is_known = task->verb == VERB_LOCKED;
     query->by_key =
         (struct table_entry){.owner = query, .hash = text_hash(query->text, key_bytes - 1)};
-    query->request = lists ? report_peek_request(s->details) : (struct request){.kind = REQ_PEEK};
+    query->request =
+        lists ? report_peek_request(s->queries.details) : (struct request){.kind = REQ_PEEK};
     query->request.token = *token ? query->text + key_bytes : NULL;
     query->lock.at = store_lock_new(s->set->store, query->text, &query->lock);
     if (!query->lock.at) {
@@ -130,22 +112,60 @@ void session_begin_query(struct session *s, struct task *task) {
         return;
     }
     task->query = query;
-    s->queries++;
+    s->queries.count++;
     send_query(s, query);
 }
 
-void session_query_cancel(struct session *s, struct task *task) {
+/* If this session runs under a `vlock run` of the same lock, returns that run's token, which is
+ * sent to detect a deadlock. If that run is one of several holders, the store names it only when
+ * asked with its token. */
+static const char *enclosing_token(const struct task *task) {
+    const struct inherited *enclosing = inherited_find(inherited_all(), FROM_RUN, task->name, NULL);
+
+    return enclosing ? enclosing->lock.token : "";
+}
+
+void query_begin(struct session *s, struct task *task) {
+    bool waits = task->verb == VERB_WAIT;
+
+    if (waits && s->stage != SESSION_OPEN)
+        task_answer_word(s, task, EXIT_BUSY, "ending");
+    else
+        begin_query(s, task, s->set->prefix, task->name, waits ? enclosing_token(task) : "");
+}
+
+void query_begin_owned(struct session *s, struct task *task, const struct lock *lock) {
+    if (lock)
+        begin_query(s, task, "", lock->at->key, lock->token);
+    else
+        task_answer_word(s, task, EXIT_NO, "no");
+}
+
+void query_begin_for_acquire(struct session *s, struct task *task) {
+    const char *old_token = session_file_unchecked_old_token(task);
+    const char *token = old_token ? old_token : enclosing_token(task);
+
+    if (*token)
+        begin_query(s, task, s->set->prefix, task->name, token);
+}
+
+void query_cancel(struct session *s, struct task *task) {
     if (task->query)
         free_query(s, task->query);
     task->query = NULL;
 }
 
-void session_query_abort(struct session *s, struct task *task, int status, const char *word) {
+void query_abort(struct session *s, struct task *task, int status, const char *word) {
     free_query(s, task->query);
-    session_answer_word(s, task, status, word);
+    task_answer_word(s, task, status, word);
 }
 
-void session_stop_waits(struct session *s) {
+void query_cancel_wait(struct session *s, struct task *wait, struct task *canceller) {
+    wait->canceller = canceller;
+    query_abort(s, wait, EXIT_BUSY, "cancelled");
+}
+
+void query_stop_waits(struct session *s) {
     struct table_entry *entry = NULL, *next = table_walk(&s->tasks, NULL);
 
     while ((entry = next) != NULL) {
@@ -154,7 +174,7 @@ void session_stop_waits(struct session *s) {
         next = table_walk(&s->tasks, entry);
         /* At the end of stdin, a wait that has had no reply yet still gets its first one. */
         if (task->verb == VERB_WAIT && (task->query->replied || s->stage == SESSION_ENDING))
-            session_query_abort(s, task, EXIT_BUSY, "ending");
+            query_abort(s, task, EXIT_BUSY, "ending");
     }
 }
 
@@ -177,11 +197,12 @@ static void answer_query(struct session *s, struct query *query, int status, con
                                 .holder = shows && found->ttl_ms ? found : NULL,
                                 .lock = task->verb == VERB_STATUS ? found : NULL,
                                 .key = query->text,
-                                .peek = &query->request};
+                                .peek = &query->request,
+                                .details = s->queries.details};
 
     if (busy)
         holder_describe(message, sizeof message, found);
-    session_answer(s, task, &reply);
+    task_answer(s, task, &reply);
     free_query(s, query);
 }
 
@@ -207,11 +228,11 @@ static void schedule_next_wait_check(struct session *s, struct query *query,
 
     if (!query->replied) {
         query->listens = !find_other_waiter(s, query);
-        table_add(&s->waits, &query->by_key);
+        table_add(&s->queries.waits, &query->by_key);
     }
     query->replied = true;
     query->held_ms = clock_now_ms();
-    session_record_holder(query->task, found);
+    task_record_holder(query->task, found);
     wake_ms = fsm_last_poll_ms(query->task->deadline_ms, query->held_ms);
     if (query->listens && step == FREE_WAIT_POLL)
         wake_ms = clock_earlier(wake_ms, query->held_ms + FREE_WAIT_POLL_MS);
@@ -245,7 +266,7 @@ static void on_wait_reply(struct session *s, struct query *query, struct answer 
     } else if (step == FREE_WAIT_UNKNOWN) {
         refuse_pattern_or_list(task->name, false, &why);
         free_query(s, query);
-        session_answer_error(s, task, &why);
+        task_answer_error(s, task, &why);
     } else if (step == FREE_WAIT_CONFIRM) {
         send_query(s, query);
     } else if (now_ms >= task->deadline_ms ||
@@ -254,7 +275,7 @@ static void on_wait_reply(struct session *s, struct query *query, struct answer 
     } else if (s->stage == SESSION_OPEN) {
         schedule_next_wait_check(s, query, &found, step);
     } else {
-        session_query_abort(s, task, EXIT_BUSY, "ending");
+        query_abort(s, task, EXIT_BUSY, "ending");
     }
 }
 
@@ -288,20 +309,11 @@ static void on_query_reply(struct session *s, struct query *query, const struct 
     struct task *task = query->task;
     bool held = found->ttl_ms != 0;
 
-    if (task->verb == VERB_ACQUIRE) {
-        bool of_file =
-            session_file_record_if_old_token_reply(task, query->request.token, by->outcome);
-
-        session_query_cancel(s, task);
-        if (!of_file && by->outcome == DONE)
-            session_fail_deadlocked_acquire(s, task, found);
-        return;
-    }
     if (by->outcome != DONE && by->outcome != LOST) {
         if (answer_busy_on_timeout(s, query))
             return;
         free_query(s, query);
-        session_answer_error(s, task, &by->why);
+        task_answer_error(s, task, &by->why);
         return;
     }
     switch (task->verb) {
@@ -329,11 +341,25 @@ static void on_query_reply(struct session *s, struct query *query, const struct 
     }
 }
 
-void session_query_on_event(struct session *s, const struct lock_event *event) {
+struct task *query_on_event(struct session *s, const struct lock_event *event) {
     struct query *query = QUERY_OF(event->lock);
+    struct task *task = query->task;
 
-    if (event->by.type == STORE_ANSWERED)
-        on_query_reply(s, query, &event->by);
-    else
+    if (event->by.type != STORE_ANSWERED) {
         send_query(s, query); /* the lock may be free, or the wait may have timed out */
+    } else if (task->verb != VERB_ACQUIRE) {
+        on_query_reply(s, query, &event->by);
+    } else {
+        bool of_file =
+            session_file_record_if_old_token_reply(task, query->request.token, event->by.outcome);
+
+        query_cancel(s, task);
+        return !of_file && event->by.outcome == DONE ? task : NULL;
+    }
+    return NULL;
+}
+
+void queries_free(struct queries *queries) {
+    table_free(&queries->waits);
+    free(queries->details);
 }

@@ -11,21 +11,7 @@
  * its key may still hold our token. A release begins only when the steps of its token have ended.
  */
 #include "base/clock.h"
-#include "session/internal.h"
-
-/* ---- the queue ---- */
-
-void handle_insert_task(struct handle *h, struct task *task, struct task *prev) {
-    task->prev = prev;
-    task->next = prev ? prev->next : h->first;
-    *(prev ? &prev->next : &h->first) = task;
-    *(task->next ? &task->next->prev : &h->last) = task;
-}
-
-void handle_remove_task(struct handle *h, struct task *task) {
-    *(task->prev ? &task->prev->next : &h->first) = task->next;
-    *(task->next ? &task->next->prev : &h->last) = task->prev;
-}
+#include "session/handles_internal.h"
 
 /* Returns true if the task must not start because the session is shutting down. After the end of
  * stdin, queued tasks get the first half of the remaining time, and the second half is reserved for
@@ -43,11 +29,9 @@ static void begin_task(struct session *s, struct handle *h) {
     struct task *task = h->task;
 
     if (is_refused_by_shutdown(s, task)) {
-        h->task = NULL;
-        session_answer_word(s, task, EXIT_BUSY, "ending");
+        task_answer_word(s, handle_take_task(s, h), EXIT_BUSY, "ending");
     } else if (task->verb == VERB_ACQUIRE && holds) {
-        h->task = NULL;
-        handle_answer_already_in_use(s, h, task);
+        handle_answer_already_in_use(s, h, handle_take_task(s, h));
     } else if (task->verb == VERB_ACQUIRE && was_lost) {
         handle_begin_release(s, h);
     } else if (task->verb == VERB_ACQUIRE && h->state == HANDLE_ABANDONED) {
@@ -55,8 +39,7 @@ static void begin_task(struct session *s, struct handle *h) {
     } else if (task->verb == VERB_ACQUIRE) {
         handle_begin_acquire(s, h);
     } else if (!holds && !was_lost) {
-        h->task = NULL;
-        session_answer_word(s, task, EXIT_NO_TOKEN, "unknown");
+        task_answer_word(s, handle_take_task(s, h), EXIT_NO_TOKEN, "unknown");
     } else if (verb_releases(task->verb)) {
         handle_begin_release(s, h);
     } else if (was_lost) {
@@ -97,10 +80,10 @@ static bool is_release_next(const struct handle *h) {
 void handle_run_queue(struct session *s, struct handle *h) {
     /* Clear the timer of a postponed task, which now either starts or was cancelled. */
     if (h->state == HANDLE_IDLE)
-        timers_set(&s->timers, &h->timer, CLOCK_NEVER);
+        timers_set(&s->handles.timers, &h->timer, CLOCK_NEVER);
     while (h->first && can_begin_next_task(h)) {
         if (h->state == HANDLE_IDLE && h->first->file && clock_now_ms() >= s->slice_ends_ms) {
-            timers_set(&s->timers, &h->timer, clock_now_ms());
+            timers_set(&s->handles.timers, &h->timer, clock_now_ms());
             return;
         }
         if (is_release_next(h) && handle_must_wait_for_steps(s, h))
@@ -110,7 +93,7 @@ void handle_run_queue(struct session *s, struct handle *h) {
         begin_task(s, h);
     }
     if (!h->first && can_begin_next_task(h) && must_release_for_shutdown(s, h)) {
-        s->lost = s->lost || (h->state == HANDLE_LOST && !h->used_by_client);
+        s->handles.lost = s->handles.lost || (h->state == HANDLE_LOST && !h->used_by_client);
         if (h->state == HANDLE_ABANDONED)
             handle_retry_release(s, h);
         else if (!handle_must_wait_for_steps(s, h))
@@ -129,11 +112,11 @@ static bool is_in_use_after_queued_tasks(const struct handle *h) {
            (h->task && h->task->verb == VERB_ACQUIRE && !h->task->cancelled);
 }
 
-void session_enqueue_task(struct session *s, struct task *task) {
-    struct handle *h = session_find_and_mark_handle_used(s, task->handle);
+void handles_enqueue(struct session *s, struct task *task) {
+    struct handle *h = handle_find_and_mark_used(s, task->handle);
 
     if (task->verb == VERB_ACQUIRE && s->stage != SESSION_OPEN) {
-        session_answer_word(s, task, EXIT_BUSY, "ending");
+        task_answer_word(s, task, EXIT_BUSY, "ending");
         return;
     }
     if (task->verb == VERB_ACQUIRE && h && is_in_use_after_queued_tasks(h)) {
@@ -142,7 +125,7 @@ void session_enqueue_task(struct session *s, struct task *task) {
     }
     if (task->verb != VERB_ACQUIRE &&
         (!h || (h->state == HANDLE_ABANDONED && !h->task && !h->first))) {
-        session_answer_word(s, task, EXIT_NO_TOKEN, "unknown");
+        task_answer_word(s, task, EXIT_NO_TOKEN, "unknown");
         return;
     }
     if (!h)
@@ -157,27 +140,19 @@ void session_enqueue_task(struct session *s, struct task *task) {
 
 /* ---- events and timers ---- */
 
-void session_on_lock_event(struct session *s, const struct lock_event *event) {
-    struct handle *h;
+void handles_on_event(struct session *s, const struct lock_event *event) {
+    struct handle *h =
+        (struct handle *)(void *)((char *)event->lock - offsetof(struct handle, lock));
 
-    if (event->lock == &s->outage.probe) {
-        session_on_probe_done(s);
-        return;
-    }
-    if (event->type == LOCK_ANSWERED) {
-        session_query_on_event(s, event);
-        return;
-    }
-    h = HANDLE_OF(event->lock);
     handle_on_lock_event(s, h, event);
     handle_run_queue(s, h);
 }
 
-void session_run_timers(struct session *s) {
+void handles_run_timers(struct session *s) {
     struct timer *due;
 
-    s->slice_ends_ms = clock_now_ms() + SLICE_MS;
-    while ((due = timers_take_due(&s->timers, clock_now_ms())) != NULL) {
+    session_begin_slice(s);
+    while ((due = timers_take_due(&s->handles.timers, clock_now_ms())) != NULL) {
         struct handle *h = due->owner;
 
         if (h->state == HANDLE_IDLE || (h->grant->steps && h->state != HANDLE_ABANDONED)) {
@@ -197,13 +172,12 @@ void session_run_timers(struct session *s) {
     }
 }
 
-void session_wind_down(struct session *s) {
-    struct table_entry *entry = NULL, *next = table_walk(&s->handles, NULL);
+void handles_wind_down(struct session *s) {
+    struct table_entry *entry = NULL, *next = table_walk(&s->handles.by_name, NULL);
 
     while ((entry = next) != NULL) {
-        next = table_walk(&s->handles, entry);
+        next = table_walk(&s->handles.by_name, entry);
         handle_stop_waiting(s, entry->owner);
         handle_run_queue(s, entry->owner);
     }
-    session_stop_waits(s);
 }

@@ -2,7 +2,6 @@
 #include "session/session.h"
 
 #include <signal.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -10,8 +9,7 @@
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/output.h"
-#include "lock/note.h"
-#include "session/internal.h"
+#include "session/dispatch.h"
 
 enum {
     SECOND_SIGNAL_MS = 100, /* a signal within this time of the first counts as a duplicate */
@@ -38,8 +36,8 @@ static bool on_signal(void *arg, const struct signalfd_siginfo *info) {
         s->signalled_ms = now_ms;
         stop_waiting_for_server(s);
     } else if (now_ms - s->signalled_ms > SECOND_SIGNAL_MS) {
-        s->input_ended = s->second_signal = true;
-        s->input_length = 0;
+        s->second_signal = true;
+        input_abort(&s->input);
     }
     return true;
 }
@@ -51,8 +49,8 @@ static void enter_closing_stage(struct session *s) {
         return;
     s->stage = SESSION_CLOSING;
     s->set->store->is_ending = true; /* the time that is left is needed for the releases */
-    s->close_by_ms = clock_after(clock_now_ms(), s->set->connect->reply_timeout_ms);
-    session_wind_down(s);
+    session_count_closing_time_from(s, clock_now_ms());
+    dispatch_wind_down(s);
 }
 
 /* During an outage, extends the closing deadline if the user has set --connect-timeout, so that
@@ -69,21 +67,12 @@ static void extend_close_deadline_during_outage(struct session *s) {
         s->close_by_ms = s->set->store->postponed_ms;
 }
 
-/* Returns true if the session has handles, all of them are LOST, and no query is pending. */
-static bool has_only_lost_locks(const struct session *s) {
-    for (struct table_entry *entry = table_walk(&s->handles, NULL); entry;
-         entry = table_walk(&s->handles, entry))
-        if (((struct handle *)entry->owner)->state != HANDLE_LOST)
-            return false;
-    return s->handles.count && !s->queries;
-}
-
 static void enter_ending_stage(struct session *s) {
     const struct reply reply = {.status = EXIT_SIGNAL_BASE + s->signo, .word = "ending"};
 
     s->stage = SESSION_ENDING;
-    session_write_reply(s, NULL, &reply);
-    session_wind_down(s);
+    replies_add(&s->replies, NULL, &reply);
+    dispatch_wind_down(s);
 }
 
 /* Moves the session to SESSION_ENDING after a signal, and to SESSION_CLOSING when the client has
@@ -91,9 +80,10 @@ static void enter_ending_stage(struct session *s) {
 static void update_stage(struct session *s) {
     if (s->signo && s->stage == SESSION_OPEN)
         enter_ending_stage(s);
-    if (s->quit || s->output_gone || s->set->loop->watched_gone ||
-        (s->stage == SESSION_ENDING && s->input_is_empty && has_only_lost_locks(s)) ||
-        (s->input_ended && !memchr(s->input, '\n', s->input_length)))
+    if (s->quit || s->replies.gone || s->set->loop->watched_gone ||
+        (s->stage == SESSION_ENDING && s->input_is_empty && handles_are_all_lost(s) &&
+         !s->queries.count) ||
+        (s->input.ended && !input_has_line(&s->input)))
         enter_closing_stage(s);
     if (s->stage == SESSION_CLOSING)
         extend_close_deadline_during_outage(s);
@@ -102,19 +92,17 @@ static void update_stage(struct session *s) {
 /* Returns the final deadline of a closing session. If a release is still unanswered at close_by_ms,
  * adds the connect timeout so that it can reconnect. */
 static int64_t final_deadline_ms(const struct session *s) {
-    for (struct table_entry *entry = table_walk(&s->handles, NULL);
-         entry && clock_now_ms() >= s->close_by_ms; entry = table_walk(&s->handles, entry))
-        if (((struct handle *)entry->owner)->state == HANDLE_RELEASING)
-            return clock_after(s->close_by_ms, s->set->connect->connect_timeout_ms);
+    if (clock_now_ms() >= s->close_by_ms && handles_any_releasing(s))
+        return clock_after(s->close_by_ms, s->set->connect->connect_timeout_ms);
     return s->close_by_ms;
 }
 
 static bool session_can_exit(const struct session *s) {
-    if (s->no_memory)
+    if (s->no_memory || s->replies.no_memory)
         return true;
     if (s->stage == SESSION_ENDING && !s->input_is_empty)
         return false; /* first answer the requests that were sent before the signal */
-    if (s->stage == SESSION_OPEN || s->handles.count || s->queries)
+    if (s->stage == SESSION_OPEN || s->handles.by_name.count || s->queries.count)
         return s->stage == SESSION_CLOSING && clock_now_ms() >= final_deadline_ms(s);
     return true;
 }
@@ -126,37 +114,37 @@ static bool session_can_exit(const struct session *s) {
 static void sleep_until_event(struct session *s) {
     struct store *store = s->set->store;
     struct pollset pollset = {.deadline_ms = CLOCK_NEVER};
-    bool listens = s->stage != SESSION_CLOSING && !s->input_ended;
+    bool listens = s->stage != SESSION_CLOSING && !s->input.ended;
     int64_t now_ms = clock_now_ms(), busy_until_ms = store_backpressure_until_ms(store);
-    /* new requests must wait: see session_can_accept_requests() */
+    /* new requests must wait: see dispatch_accepts_requests() */
     bool waits = busy_until_ms > now_ms;
-    bool reads = listens && session_can_accept_requests(s) && s->input_length < INPUT_BYTES;
+    bool reads = listens && dispatch_accepts_requests(s) && s->input.length < INPUT_BYTES;
     enum wake wake;
     unsigned in, out;
 
     store_before_sleep(store, &pollset);
-    pollset_wake_by(&pollset, timers_next_ms(&s->timers));
+    pollset_wake_by(&pollset, timers_next_ms(&s->handles.timers));
     if (s->stage == SESSION_CLOSING)
         pollset_wake_by(&pollset, final_deadline_ms(s));
-    pollset_wake_by(&pollset, session_outage_due_ms(s));
-    if (session_has_ready_lines(s) || /* flushing the output may have made room for more requests */
+    pollset_wake_by(&pollset, outage_due_ms(s));
+    if (dispatch_has_ready_line(s) || /* flushing the output may have made room for more requests */
         (s->stage == SESSION_ENDING && !s->input_is_empty && !waits))
         pollset_wake_by(&pollset, 0);
     if (listens && waits)
         pollset_wake_by(&pollset, busy_until_ms);
     in = pollset_add(&pollset, listens ? STDIN_FILENO : -1, POLLRDHUP | (reads ? POLLIN : 0));
-    out = pollset_add(&pollset, s->output_gone ? -1 : s->output_fd,
-                      session_pending_output(s) ? POLLOUT : 0);
+    out = pollset_add(&pollset, s->replies.gone ? -1 : s->replies.fd,
+                      replies_pending(&s->replies) ? POLLOUT : 0);
     wake = loop_wait_pollset(s->set->loop, &pollset);
     store_after_sleep(store, &pollset);
     if (pollset_revents(&pollset, out) & (POLLERR | POLLHUP | POLLNVAL))
-        s->output_gone = true;
+        replies_on_reader_gone(&s->replies);
     if (pollset_revents(&pollset, in) & (POLLHUP | POLLRDHUP | POLLERR))
         s->hung_up = true;
     if (reads && pollset_revents(&pollset, in))
-        session_read_stdin(s);
+        input_read(&s->input, STDIN_FILENO, s->set->messages);
     else if (s->stage == SESSION_ENDING && !waits && wake != WAKE_STOP &&
-             !session_has_ready_lines(s))
+             !dispatch_has_ready_line(s))
         s->input_is_empty = true;
 }
 
@@ -177,16 +165,16 @@ static void run_event_loop(struct session *s) {
 
     while (!session_can_exit(s)) {
         while (lock_next(s->set->store, &event)) {
-            session_on_lock_event(s, &event);
+            dispatch_event(s, &event);
             if (event.type == LOCK_LOST) /* report a loss at once, before the other events */
-                session_flush(s);
+                replies_flush(&s->replies);
         }
         warn_unidentified_server(s);
-        session_run_timers(s);
-        session_poll_outage(s);
-        session_process_lines(s);
+        handles_run_timers(s);
+        outage_poll(s);
+        dispatch_lines(s);
         update_stage(s);
-        session_flush(s);
+        replies_flush(&s->replies);
         if (!session_can_exit(s))
             sleep_until_event(s);
     }
@@ -194,99 +182,52 @@ static void run_event_loop(struct session *s) {
 
 /* ---- the end ---- */
 
-/* Counts the locks that the store may still hold for us. Withdraws unanswered acquires, because the
- * store may still execute them later. */
-static void withdraw_and_count_unreleased(struct session *s) {
-    struct pollset pollset = {.deadline_ms = CLOCK_NEVER};
-
-    for (struct table_entry *entry = table_walk(&s->handles, NULL); entry;
-         entry = table_walk(&s->handles, entry)) {
-        struct handle *h = entry->owner;
-
-        if (h->state == HANDLE_ACQUIRING && h->lock.fsm.state == FSM_ACQUIRING)
-            lock_cancel(&h->lock);
-        if (h->state != HANDLE_IDLE && h->state != HANDLE_LOST)
-            session_record_unreleased_lock(s, h);
-    }
-    store_before_sleep(s->set->store, &pollset);  /* sends the withdrawals */
-    if (s->unreleased_until_ms <= clock_now_ms()) /* all their leases have expired by now */
-        s->unreleased = 0;
-}
-
 static void warn_unreleased(const struct session *s) {
     char left[DURATION_TEXT_BYTES];
 
-    duration_format_rounded(left, s->unreleased_until_ms - clock_now_ms());
-    if (s->unreleased_until_ms == CLOCK_NEVER)
+    duration_format_rounded(left, s->handles.unreleased_until_ms - clock_now_ms());
+    if (s->handles.unreleased_until_ms == CLOCK_NEVER)
         message_warning(s->set->messages, "%u lock%s could not be released: use vlock break",
-                        s->unreleased, s->unreleased == 1 ? "" : "s");
+                        s->handles.unreleased, s->handles.unreleased == 1 ? "" : "s");
     else
         message_warning(s->set->messages, "%u lock%s could not be released: the last expires in %s",
-                        s->unreleased, s->unreleased == 1 ? "" : "s", left);
-}
-
-/* Answers all remaining tasks except `quit` with `unanswered`, when the session's time is up. */
-static void answer_remaining_tasks(struct session *s) {
-    struct table_entry *entry, *next;
-
-    for (entry = table_walk(&s->tasks, NULL); entry; entry = table_walk(&s->tasks, entry))
-        /* A `cancel` is in the table too, and is answered separately below. */
-        ((struct task *)entry->owner)->canceller = NULL;
-    for (entry = table_walk(&s->tasks, NULL); entry; entry = next) {
-        struct task *task = entry->owner;
-
-        next = table_walk(&s->tasks, entry);
-        if (task->query)
-            session_query_abort(s, task, EXIT_UNREACHABLE, "unanswered");
-        else if (task != s->quit)
-            session_answer_word(s, task, EXIT_UNREACHABLE, "unanswered");
-    }
+                        s->handles.unreleased, s->handles.unreleased == 1 ? "" : "s", left);
 }
 
 /* Answers `quit` and writes the remaining output. Gives up if the client reads nothing for
  * FINAL_FLUSH_MS. */
 static void flush_final_output(struct session *s) {
-    struct pollfd reader = {.fd = s->output_fd, .events = POLLOUT};
+    struct pollfd reader = {.fd = s->replies.fd, .events = POLLOUT};
 
     if (s->quit)
-        session_answer_word(s, s->quit, s->unreleased ? EXIT_UNREACHABLE : EXIT_DONE,
-                            s->unreleased ? "unanswered" : "bye");
-    session_flush(s);
-    while (session_pending_output(s) && !s->output_gone && !s->second_signal &&
+        task_answer_word(s, s->quit, s->handles.unreleased ? EXIT_UNREACHABLE : EXIT_DONE,
+                         s->handles.unreleased ? "unanswered" : "bye");
+    replies_flush(&s->replies);
+    while (replies_pending(&s->replies) && !s->replies.gone && !s->second_signal &&
            loop_wait(s->set->loop, &reader, 1, clock_now_ms() + FINAL_FLUSH_MS) != WAKE_DEADLINE)
-        session_flush(s);
-    if (s->output_errno)
-        message_warning(s->set->messages, "cannot write to stdout: %s", strerror(s->output_errno));
-    else if (session_pending_output(s) && !s->output_gone)
+        replies_flush(&s->replies);
+    if (s->replies.write_errno)
+        message_warning(s->set->messages, "cannot write to stdout: %s",
+                        strerror(s->replies.write_errno));
+    else if (replies_pending(&s->replies) && !s->replies.gone)
         message_warning(s->set->messages, "the last answers were not read");
 }
 
 static int finish_session(struct session *s) {
-    if (s->no_memory) {
+    if (s->no_memory || s->replies.no_memory) {
         message_warning(s->set->messages, "out of memory: the locks expire by themselves");
         return EXIT_SYSTEM;
     }
-    withdraw_and_count_unreleased(s);
-    answer_remaining_tasks(s);
+    handles_withdraw_and_count_unreleased(s);
+    dispatch_answer_remaining(s);
     flush_final_output(s);
-    if (s->unreleased)
+    if (s->handles.unreleased)
         warn_unreleased(s);
-    if (s->unreleased)
+    if (s->handles.unreleased)
         return EXIT_UNREACHABLE;
-    if (s->lost)
+    if (s->handles.lost)
         return EXIT_NOT_OWNED;
-    return s->output_errno ? EXIT_CANNOT_WRITE : EXIT_DONE;
-}
-
-/* Frees the handles that are left if the store has not answered everything. */
-static void free_handles(struct session *s) {
-    for (struct table_entry *entry = table_walk(&s->handles, NULL), *next; entry; entry = next) {
-        struct handle *h = entry->owner;
-
-        next = table_walk(&s->handles, entry);
-        handle_reset_to_idle(s, h);
-        free(h);
-    }
+    return s->replies.write_errno ? EXIT_CANNOT_WRITE : EXIT_DONE;
 }
 
 /* Raises the soft limit on open files to the hard limit. In the local store, a lock that has its
@@ -301,25 +242,22 @@ static void raise_fd_limit(void) {
 }
 
 int session_serve(const struct session_settings *settings, int *signo) {
-    struct session *s = calloc(1, sizeof *s);
+    struct session *s = session_new(settings);
     struct error why = {0};
     int status = EXIT_SYSTEM;
 
     *signo = 0;
-    if (!s || !timers_reserve(&s->timers, 1)) {
-        free(s);
+    if (!s) {
         error_set(&why, FAILED, EXIT_SYSTEM, "out of memory");
         message_error(settings->messages, &why);
         return EXIT_SYSTEM;
     }
     raise_fd_limit();
-    s->set = settings;
-    note_make_default(s->note, NULL, settings->pid);
-    settings->connect->on_outage = session_on_outage;
-    settings->connect->on_outage_arg = s;
-    s->output_fd = output_reopen_nonblocking(STDOUT_FILENO);
+    settings->connect->on_outage = outage_on_change;
+    settings->connect->on_outage_arg = &s->outage;
+    replies_init(&s->replies, settings, output_reopen_nonblocking(STDOUT_FILENO));
     if (loop_catch_signals(settings->loop, on_signal, s, &why) == DONE) {
-        session_write_ready(s);
+        replies_add_ready(&s->replies);
         run_event_loop(s);
         status = finish_session(s);
     } else {
@@ -327,15 +265,6 @@ int session_serve(const struct session_settings *settings, int *signo) {
     }
     *signo = s->signo;
     settings->connect->on_outage = NULL;
-    session_close_output(s);
-    store_lock_free(s->outage.probe.at);
-    free_handles(s);
-    table_free(&s->tasks);
-    table_free(&s->handles);
-    table_free(&s->cancellable_handles);
-    table_free(&s->waits);
-    timers_free(&s->timers);
-    free(s->details);
-    free(s);
+    session_free(s);
     return status;
 }

@@ -1,17 +1,18 @@
 /* session.h - `vlock session`: a client program holds and waits for many locks through one pipe.
  *
  * vlock-session(1) has the requests, answers and events. One process, one loop and one connection
- * serve all of them:
+ * serve all of them. Each part has a header, and calls only the parts below it:
  *
- *     stdin --> line.c             a line becomes a task
- *                  |
- *                  +--> queue.c    acquire, release, extend, reacquire: the tasks of one handle are
- *                  |               carried out one after another (acquire.c, lock.c, handle.c)
- *                  +--> query.c    owned, locked, status, wait: at once
- *                  +--> cancel.c   cancel: at once
- *                  |
- *     stdout <-- reply.c           answers and events
- *                  '--- outage.c   the events `unreachable` and `reachable`
+ *     session.c    the loop, the signals and the stages
+ *     dispatch.h   gives each request and each event of the store to its part
+ *     input.h      splits stdin into lines
+ *     line.h       turns a line into a task
+ *     outage.h     the events `unreachable` and `reachable`
+ *     handles.h    acquire, release, extend, reacquire, cancel
+ *     query.h      owned, locked, status, wait
+ *     task.h       the unanswered requests, and their answers
+ *     file.h       the token file of an acquire
+ *     reply.h      writes answers and events to stdout
  *
  * The session never blocks on the client. A client that does not read, leaves a line incomplete
  * or sends a burst of requests cannot delay a renewal. Writing a token file takes several disk

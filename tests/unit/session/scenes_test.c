@@ -3,7 +3,9 @@
 #include <stdio.h>
 
 #include "check.h"
-#include "session/internal.h"
+#include "client.h"
+#include "inherit/steps.h"
+#include "lock/token.h"
 #include "told_store.h"
 
 /* A line of a scene. `does` is a request, "+MS" to let time pass, or a word that perform() knows.
@@ -243,25 +245,23 @@ static bool next_event(struct store *store, struct store_event *out) {
 
 static void work(struct session *s) {
     struct lock_event event;
-    char id[16], word[16];
+    char id[16], word[16], *text, *rest;
 
     for (int round = 0; round < 3; round++) {
         for (int left = 5000; left > 0 && lock_next(&told.store, &event); left--)
-            session_on_lock_event(s, &event);
-        session_run_timers(s);
-        session_process_lines(s);
+            dispatch_event(s, &event);
+        handles_run_timers(s);
+        dispatch_lines(s);
     }
     note_bar();
-    while (session_pending_output(s)) {
-        char *line = s->output + s->output_at, *end = memchr(line, '\n', session_pending_output(s));
-
-        *end = '\0';
-        s->output_at += (size_t)(end + 1 - line);
+    rest = text = client_read(s);
+    for (const char *line; (line = strsep(&rest, "\n")) != NULL;) {
         if (sscanf(line, "%15s %*s %15s", id, word) == 2) {
             note(heard, id);
             note(heard, word);
         }
     }
+    free(text);
     if (s->stage == SESSION_CLOSING && now_ms >= s->close_by_ms)
         note(heard, "(time is up)");
 }
@@ -272,19 +272,21 @@ static void perform(struct session *s, const char *does) {
     for (size_t i = 0; i < sizeof moods / sizeof *moods; i++)
         if (strcmp(does, moods[i].word) == 0)
             mood = &moods[i];
-    if (strchr(does, ' '))
-        s->input_length = (size_t)sprintf(s->input, "%s\n", does);
-    else if (strstr(does, "step"))
+    if (strchr(does, ' ')) {
+        client_write(s, does, strlen(does));
+        client_write(s, "\n", 1);
+    } else if (strstr(does, "step")) {
         set_step(strcmp(does, "step") == 0);
+    }
     s->second_signal = s->second_signal || strcmp(does, "second-signal") == 0;
     told.notices = strcmp(does, "notice") == 0;
     if (strcmp(does, "eof") == 0 && s->stage == SESSION_OPEN) {
         s->stage = SESSION_CLOSING;
         s->close_by_ms = now_ms + s->set->connect->reply_timeout_ms;
-        session_wind_down(s);
+        dispatch_wind_down(s);
     }
     for (work(s); now_ms < until_ms; work(s))
-        told_go_on(&told, clock_earlier(until_ms, timers_next_ms(&s->timers)));
+        told_go_on(&told, clock_earlier(until_ms, timers_next_ms(&s->handles.timers)));
 }
 
 static struct session *begin_session(void) {
@@ -298,19 +300,14 @@ static struct session *begin_session(void) {
                                                 .display = "",
                                                 .store_url = "",
                                                 .ttl_ms = 60000};
-    struct session *s = calloc(1, sizeof *s);
 
-    if (!s || !timers_reserve(&s->timers, 1))
-        exit(2);
     kind = told_kind;
     kind.begin = note_request;
     kind.listen = note_listening;
     kind.next = next_event;
     told = (struct told_store){.store.kind = &kind};
     mood = moods;
-    s->set = &set;
-    s->output_fd = -1;
-    return s;
+    return client_begin(&set);
 }
 
 /* Returns true if nothing is left of the session. */
@@ -320,16 +317,10 @@ static bool end_session(struct session *s) {
     perform(s, "no-step");
     perform(s, "held");
     perform(s, "eof");
-    is_clean =
-        !s->handles.count && !s->queries && !s->rosters && !s->no_memory && !was_barred && !wrong;
-    session_close_output(s);
-    table_free(&s->tasks);
-    table_free(&s->handles);
-    table_free(&s->cancellable_handles);
-    table_free(&s->waits);
-    timers_free(&s->timers);
+    is_clean = !s->handles.by_name.count && !s->queries.count && !s->handles.rosters &&
+               !s->no_memory && !was_barred && !wrong;
+    client_end(s);
     timers_free(&told.store.due);
-    free(s);
     return is_clean;
 }
 
@@ -366,7 +357,7 @@ static void test_many_releases(void) {
     perform_for_many(s, "acquire --token t", 1030);
     perform(s, "silent");
     perform_for_many(s, "release", 1030);
-    check(s->rosters == 1024, "of many releases at once, only 1024 bar new steps");
+    check(s->handles.rosters == 1024, "of many releases at once, only 1024 bar new steps");
     perform(s, "step");
     *sent = '\0';
     perform(s, "a release a");

@@ -14,16 +14,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "session/internal.h"
+#include "client.h"
+#include "session/file.h"
 #include "told_store.h"
 
 enum { MOST_STEPS = 20000 };
 
 /* ---- token files: the inputs name any path ---- */
 
-enum outcome session_file_prepare(const struct session *s, struct task *task, const char *token,
-                                  struct error *why) {
-    (void)s;
+enum outcome session_file_prepare(const struct session_settings *set, struct task *task,
+                                  const char *token, struct error *why) {
+    (void)set;
     (void)token;
     return task->file && *task->file == '/'
                ? error_set(why, FAILED, EXIT_CANNOT_WRITE, "no such directory")
@@ -62,23 +63,23 @@ void session_file_remove(const char *path, const char *token) {
 /* Returns how many answers there are among what the session has said, and forgets it. */
 static unsigned hear(struct session *s) {
     unsigned answers = 0;
+    char *text = client_read(s), *end;
 
-    while (session_pending_output(s)) {
-        char *line = s->output + s->output_at, *end;
+    for (char *line = text; *line; line = end + 1) {
         int status, at = 0;
 
-        end = memchr(line, '\n', session_pending_output(s));
+        end = strchr(line, '\n');
         if (!end) {
             wrong = "a line without an end";
-            return answers;
+            break;
         }
         *end = '\0';
-        s->output_at += (size_t)(end + 1 - line);
         answers += s->set->json ? strncmp(line, "{\"id\":", 6) == 0 : *line != '!';
         if (s->set->json ? *line != '{' || end[-1] != '}'
                          : sscanf(line, "%*s %d %*s %*s %*s %n", &status, &at) != 1 || !at)
             wrong = "a malformed line";
     }
+    free(text);
     return answers;
 }
 
@@ -88,17 +89,17 @@ static unsigned work(struct session *s) {
     unsigned steps = 0;
 
     while (!wrong && lock_next(s->set->store, &event)) {
-        session_on_lock_event(s, &event);
+        dispatch_event(s, &event);
         if (++steps > MOST_STEPS)
             wrong = "it goes on for ever";
     }
-    session_run_timers(s);
-    session_process_lines(s);
+    handles_run_timers(s);
+    dispatch_lines(s);
     return hear(s);
 }
 
 static void pass_time(struct session *s) {
-    told_go_on((struct told_store *)(void *)s->set->store, timers_next_ms(&s->timers));
+    told_go_on((struct told_store *)(void *)s->set->store, timers_next_ms(&s->handles.timers));
 }
 
 /* Returns how many lines of `text` are requests, well-formed or not. */
@@ -125,11 +126,10 @@ static unsigned write_all(struct session *s, struct told_store *told, const char
     unsigned answers = 0;
 
     while (length && !s->quit && !wrong) {
-        size_t room = sizeof s->input - s->input_length, some = length / 3 + 1;
+        size_t room = INPUT_BYTES - s->input.length, some = length / 3 + 1;
 
         some = some < room ? some : room;
-        memcpy(s->input + s->input_length, text, some);
-        s->input_length += some;
+        client_write(s, text, some);
         text += some;
         length -= some;
         told->notices = 3;
@@ -146,8 +146,8 @@ static unsigned hang_up(struct session *s) {
 
     s->stage = SESSION_CLOSING;
     s->close_by_ms = CLOCK_NEVER;
-    session_wind_down(s);
-    while ((s->handles.count || s->queries) && !wrong) {
+    dispatch_wind_down(s);
+    while ((s->handles.by_name.count || s->queries.count) && !wrong) {
         answers += work(s);
         pass_time(s);
         if (++steps > MOST_STEPS)
@@ -164,13 +164,13 @@ static void serve(struct session *s, struct told_store *told, const char *text, 
     answers += hang_up(s);
     quit = s->quit != NULL;
     if (quit)
-        session_answer_word(s, s->quit, EXIT_DONE, "bye");
+        task_answer_word(s, s->quit, EXIT_DONE, "bye");
     answers += hear(s);
     if (!wrong && s->tasks.count)
         wrong = "a request has no answer";
     if (!wrong && (quit ? answers > requests : answers != requests))
         wrong = "there are more or fewer answers than requests";
-    if (s->no_memory)
+    if (s->no_memory || s->replies.no_memory)
         wrong = "there is no memory";
 }
 
@@ -189,23 +189,13 @@ static void take(const char *data, size_t size) {
                                    .ttl_ms = 60000,
                                    .json = fates && strchr(fates, 'J'),
                                    .progress = true};
-    struct session *s = fates ? calloc(1, sizeof *s) : NULL;
+    struct session *s = fates ? client_begin(&set) : NULL;
 
     if (!s)
         return;
-    s->set = &set;
-    if (timers_reserve(&s->timers, 1))
-        serve(s, &told, end + 1, size - (size_t)(end + 1 - data));
-    s->output_fd = -1;
-    session_close_output(s);
-    table_free(&s->tasks);
-    table_free(&s->handles);
-    table_free(&s->cancellable_handles);
-    table_free(&s->waits);
-    free(s->details);
-    timers_free(&s->timers);
+    serve(s, &told, end + 1, size - (size_t)(end + 1 - data));
+    client_end(s);
     timers_free(&told.store.due);
-    free(s);
     free(fates);
 }
 
