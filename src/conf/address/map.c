@@ -1,7 +1,6 @@
-/* map.c - parses and applies --map-address pairs, and merges the maps of all sources. */
+/* map.c - parses, applies and merges --map-address pairs. */
 #include "conf/address/map.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 
@@ -57,27 +56,6 @@ bool map_address(const char *map, struct endpoint *server) {
     return true;
 }
 
-/* ---- several sources ---- */
-
-/* Returns the --map-address setting that applies to this store and has the highest precedence below
- * `level`. Its value is NULL if there is no such setting. */
-static struct setting find_next_lower_precedence_map(const struct options *options,
-                                                     const struct url_scope *scope,
-                                                     unsigned level) {
-    const char *variable = getenv(option_rows[OPT_MAP_ADDRESS].variable);
-    const struct setting *file = scope->files ? &scope->files[OPT_MAP_ADDRESS] : NULL;
-
-    if (level > LEVEL_OPTION && options->value[OPT_MAP_ADDRESS])
-        return (struct setting){.value = options->value[OPT_MAP_ADDRESS], .level = LEVEL_OPTION};
-    while (file && file->level >= level)
-        file = file->weaker;
-    if (file && scope->files[OPT_URL].value && file->level < scope->file_level)
-        file = NULL;
-    if (variable && level > LEVEL_ENVIRONMENT && (!file || file->level < LEVEL_ENVIRONMENT))
-        return (struct setting){.value = variable, .level = LEVEL_ENVIRONMENT};
-    return file ? *file : (struct setting){.value = NULL};
-}
-
 static bool map_has_entry_for_server(const char *map, const struct endpoint *server) {
     struct endpoint from, to;
 
@@ -87,9 +65,7 @@ static bool map_has_entry_for_server(const char *map, const struct endpoint *ser
     return false;
 }
 
-/* Returns a new map: the pairs of `weaker` whose FROM is not in `stronger`, followed by `stronger`.
- * The caller frees it. */
-static char *merge_maps(const char *weaker, const char *stronger) {
+char *map_merge(const char *weaker, const char *stronger) {
     char *sum = malloc(strlen(weaker) + strlen(stronger) + 2), *at = sum;
     struct endpoint from, to;
     struct span pair;
@@ -101,38 +77,4 @@ static char *merge_maps(const char *weaker, const char *stronger) {
             at = stpcpy(mempcpy(at, pair.at, pair.length), " ");
     stpcpy(at, stronger);
     return sum;
-}
-
-static void append_source_name(const struct setting *setting, char sources[SETTING_SOURCE_BYTES]) {
-    char source[SETTING_SOURCE_BYTES];
-    size_t used = strlen(sources);
-
-    settings_format_source(OPT_MAP_ADDRESS, setting, source);
-    if (snprintf(sources + used, SETTING_SOURCE_BYTES - used, "%s%s", used ? ", " : "", source) < 0)
-        sources[used] = '\0';
-}
-
-enum outcome map_merge_sources(const struct options *options, const struct url_scope *scope,
-                               char **map, char sources[SETTING_SOURCE_BYTES], struct error *why) {
-    struct setting next = {.level = LEVEL_OPTION + 1};
-    char *sum = NULL;
-
-    if (sources)
-        *sources = '\0';
-    while ((next = find_next_lower_precedence_map(options, scope, next.level)).value) {
-        char *stronger = sum;
-
-        if (settings_validate_value(OPT_MAP_ADDRESS, &next, why) != DONE) {
-            free(sum);
-            return FAILED;
-        }
-        sum = stronger ? merge_maps(next.value, stronger) : strdup(next.value);
-        free(stronger);
-        if (!sum)
-            return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
-        if (sources)
-            append_source_name(&next, sources);
-    }
-    *map = sum;
-    return DONE;
 }

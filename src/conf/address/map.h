@@ -10,7 +10,6 @@
 #include <stdbool.h>
 
 #include "conf/address/address.h"
-#include "conf/settings.h"
 
 /* Returns the first invalid pair in `map` and sets *length to its length. Returns NULL if the map
  * is valid. */
@@ -19,11 +18,8 @@ const char *map_find_bad_pair(const char *map, int *length);
 /* Replaces *server and returns true if `map`, which may be NULL, has a pair for it. */
 bool map_address(const char *map, struct endpoint *server);
 
-/* Merges the maps from the configuration files that apply to `scope`, the environment variable and
- * the command line. For each FROM, only the highest-precedence source counts. The caller frees
- * *map, which is NULL if there are no pairs. Unless `sources` is NULL, writes the names of the
- * sources there. Fails as settings_validate_value() does. */
-enum outcome map_merge_sources(const struct options *options, const struct url_scope *scope,
-                               char **map, char sources[SETTING_SOURCE_BYTES], struct error *why);
+/* Returns a new map: the pairs of `weaker` whose FROM is not in `stronger`, followed by `stronger`.
+ * The caller frees it. */
+char *map_merge(const char *weaker, const char *stronger);
 
 #endif

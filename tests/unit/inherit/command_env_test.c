@@ -109,7 +109,7 @@ static bool write_env(struct options *options, struct command_env env) {
         return false;
     scope = settings_scope(options, url.level, &address);
     /* A run has read its login by now, before it adds to the variables. */
-    config_outer_login(OPT_USER, &address);
+    settings_outer_login(OPT_USER, &address);
     set_init(&locks, &member, 1, SET_ALL);
     env.options = options;
     env.scope = &scope;

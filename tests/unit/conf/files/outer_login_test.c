@@ -1,5 +1,4 @@
 /* outer_login_test.c - which login a nested vlock uses: its own, or that of the run around it. */
-#include "conf/address/map.h"
 #include "conf/invocation.h"
 
 #define SERVER    "valkeys://a"
@@ -176,7 +175,7 @@ static void describe_login(struct options *options, FILE *out) {
     if (!url.value || address_parse(url.value, &address, NULL) != DONE)
         return;
     scope = settings_scope(options, url.level, &address);
-    map_merge_sources(options, &scope, &map, NULL, NULL);
+    settings_merge_maps(options, &scope, &map, NULL, NULL);
     fputs(url.value, out);
     for (enum option option = OPT_USER; option <= OPT_INSECURE; option++) {
         struct setting setting = settings_find_for_store(options, option, &scope);
