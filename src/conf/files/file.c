@@ -62,11 +62,6 @@ static struct config_entry *add_entry(struct file_parser *r, enum option option,
     return entry;
 }
 
-bool config_entry_in_profile(const struct config_entry *entry, const char *profile) {
-    return profile && entry->profile ? strcmp(profile, entry->profile) == 0
-                                     : profile == entry->profile;
-}
-
 /* ---- values ---- */
 
 /* Rejects a password in a file that other users can read. The system-wide file never may contain
