@@ -1,4 +1,4 @@
-/* quorum.c - reads several URLs as the members of a quorum. */
+/* quorum.c - parses and compares the address of a store: one URL, or the members of a quorum. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -85,7 +85,8 @@ static enum outcome set_quorum_display_url(const struct url_parser *r) {
     return DONE;
 }
 
-enum outcome address_read_quorum(const struct url_parser *r, unsigned count) {
+/* Parses `count` URLs, separated by whitespace, as the members of a quorum. */
+static enum outcome read_quorum(const struct url_parser *r, unsigned count) {
     struct address *quorum = r->out;
     struct span rest = r->url;
     char subject[32];
@@ -104,4 +105,66 @@ enum outcome address_read_quorum(const struct url_parser *r, unsigned count) {
             insert_sorted(r, quorum->members, i) != DONE)
             return FAILED;
     return set_quorum_display_url(r);
+}
+
+enum outcome address_parse(const char *url, struct address *out, struct error *why) {
+    return address_parse_from(url, NULL, out, why);
+}
+
+enum outcome address_parse_from(const char *url, const char *source, struct address *out,
+                                struct error *why) {
+    struct url_parser parser = {.source = source, .out = out, .why = why};
+    enum outcome outcome;
+    unsigned count;
+
+    *out = (struct address){0};
+    url += strspn(url, ADDRESS_WHITESPACE);
+    parser.url = (struct span){.at = url, .length = strlen(url)};
+    while (parser.url.length > 0 && strchr(ADDRESS_WHITESPACE, url[parser.url.length - 1]))
+        parser.url.length--;
+    if (parser.url.length == 0)
+        return error_set(why, FAILED, EXIT_CONFIG,
+                         "the store's URL%s%s is empty: set it, or write local: for this user "
+                         "alone",
+                         source ? " " : "", source ? source : "");
+    count = address_count_urls(parser.url);
+    outcome = count > 1 ? read_quorum(&parser, count) : address_parse_single(&parser);
+    if (outcome != DONE)
+        address_wipe(out);
+    return outcome;
+}
+
+/* Returns true if the two addresses name the same servers and, if `with_db` is set, the same
+ * database. */
+static bool have_same_servers(const struct address *ours, const struct address *other,
+                              bool with_db) {
+    bool same = other->kind == ours->kind && other->tls == ours->tls &&
+                other->topology == ours->topology && other->host_count == ours->host_count &&
+                other->member_count == ours->member_count && (!with_db || other->db == ours->db) &&
+                strcmp(other->service, ours->service) == 0 && strcmp(other->path, ours->path) == 0;
+
+    for (unsigned i = 0; same && i < ours->host_count; i++)
+        same = address_has_host(other, &ours->hosts[i]);
+    return same;
+}
+
+static bool url_names_same_servers(const struct address *ours, const char *url,
+                                   bool compare_database) {
+    struct address other;
+    bool same = address_parse(url, &other, NULL) == DONE &&
+                have_same_servers(ours, &other, compare_database);
+
+    for (unsigned i = 0; same && i < ours->member_count; i++)
+        same = have_same_servers(&ours->members[i], &other.members[i], compare_database) &&
+               (compare_database || *ours->members[i].password || !*other.members[i].password);
+    address_wipe(&other);
+    return same;
+}
+
+bool address_is_same_store(const struct address *ours, const char *url) {
+    return url_names_same_servers(ours, url, true);
+}
+
+bool address_is_same_server(const struct address *ours, const char *url) {
+    return url_names_same_servers(ours, url, false);
 }

@@ -78,15 +78,15 @@ enum outcome address_parse_error(const struct url_parser *r, const char *reason)
  * query, where other tools put a password. Host and port are not secret. */
 size_t address_printable_length(const struct url_parser *r);
 
+/* Returns the number of words in `text` if each begins with a scheme, else 0. */
+unsigned address_count_urls(struct span text);
+
 /* Parses one complete URL, which must not be empty. */
 enum outcome address_parse_single(struct url_parser *r);
 
 /* Call it after a URL was rejected. If the URL is a Sentinel or cluster URL in another library's
  * syntax, replaces the error message with one that shows vlock's syntax. */
 void address_suggest_native_url(const struct url_parser *r);
-
-/* Parses `count` URLs, separated by whitespace, as the members of a quorum. */
-enum outcome address_read_quorum(const struct url_parser *r, unsigned count);
 
 /* Reads the text before the '@': a user, or a user and a password. */
 enum outcome address_read_userinfo(const struct url_parser *r, struct span info);
