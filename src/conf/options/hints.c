@@ -7,6 +7,8 @@
 
 #include "base/duration.h"
 #include "base/nearest.h"
+#include "base/text.h"
+#include "proc/child/child.h"
 
 #define TAKES (FOR_ACQUIRE | FOR_RUN)
 #define WAITS (TAKES | FOR_WAIT | FOR_PAUSE | LINE_ACQUIRE | LINE_WAIT)
@@ -177,6 +179,15 @@ const char *hint_lookup(const char *name, size_t length, option_uses commands) {
     return NULL;
 }
 
+bool hint_name_is_program(const struct options *options) {
+    return options->operand_count > 0 &&
+           child_check_executable(options->operands[0], &(struct error){0}) == DONE;
+}
+
+bool hint_is_user_switch(const char *name) {
+    return text_is_in_list(text_basename(name), "doas pkexec run0 runuser su sudo systemd-run");
+}
+
 /* Returns the long option that was probably meant, out of those that the command takes; or NULL. */
 static const char *find_similar_option(const struct typed_option *word, option_uses command) {
     struct nearest nearest = {.typed = word->name, .length = word->length};
@@ -195,9 +206,9 @@ static enum outcome hint_option_after_name(const struct options *options,
                                                  : options_find(word->name, word->length);
     const char *hint = hint_lookup(word->name, word->length, FOR_RUN);
     bool is_bundle = options->unknown_letter && options->unknown[2];
-    bool is_program = options_has_program_as_name(options);
+    bool is_program = hint_name_is_program(options);
 
-    if (options_is_user_switch(options->operands[0]))
+    if (hint_is_user_switch(options->operands[0]))
         return error_set(why, FAILED, EXIT_USAGE, "NAME is missing: write vlock run NAME -- %s ...",
                          options->operands[0]);
     if (option == OPT_HELP)

@@ -1,5 +1,5 @@
 /* hints.h - suggestions for an unknown option, or for a command line written for another tool:
- * vlock's equivalent, or the option that was probably meant. Used only after parsing has failed. */
+ * vlock's equivalent, or the option that was probably meant. */
 #ifndef VLOCK_CONF_OPTIONS_HINTS_H
 #define VLOCK_CONF_OPTIONS_HINTS_H
 
@@ -22,5 +22,12 @@ void hint_foreign_syntax(const struct options *options, struct error *why);
 /* Returns the hint for another tool's option, whose name without dashes is the `length` bytes at
  * `name`. Returns NULL if no hint applies to any of `commands`. */
 const char *hint_lookup(const char *name, size_t length, option_uses commands);
+
+/* Returns true if NAME could be run as a command, so that the real NAME may be missing. */
+bool hint_name_is_program(const struct options *options);
+
+/* Returns true for a program such as sudo. No option may follow such a NAME, because
+ * `run sudo --user bob -- CMD` would otherwise run CMD as the caller. */
+bool hint_is_user_switch(const char *name);
 
 #endif

@@ -14,16 +14,6 @@
 #include "conf/options/hints.h"
 #include "proc/child/child.h"
 
-void options_display_name(const struct options *options, enum option option,
-                          char display[OPTION_DISPLAY_BYTES]) {
-    if (option == OPT_REENTER && options->value[OPT_OWNED])
-        option = options->value[OPT_TOKEN_FILE] ? OPT_TOKEN_FILE : OPT_OWNED;
-    if (options->by_letter[option])
-        snprintf(display, OPTION_DISPLAY_BYTES, "-%c", option_rows[option].letter);
-    else
-        snprintf(display, OPTION_DISPLAY_BYTES, "--%s", option_rows[option].name);
-}
-
 static enum outcome add_lock(struct options *out, char *name, struct error *why) {
     if (out->lock_count == RUN_LOCKS_MAX)
         return error_set(why, FAILED, EXIT_USAGE, "too many locks: a run takes %d at most",
@@ -280,19 +270,6 @@ static bool is_option_word(const char *word) {
     return word && *word == '-' && word[1] && strcmp(word, "--") != 0;
 }
 
-bool options_is_of_run(enum option option) {
-    return option != OPTIONS && option_rows[option].commands & FOR_RUN;
-}
-
-bool options_has_program_as_name(const struct options *options) {
-    return options->operand_count > 0 &&
-           child_check_executable(options->operands[0], &(struct error){0}) == DONE;
-}
-
-bool options_is_user_switch(const char *name) {
-    return text_is_in_list(text_basename(name), "doas pkexec run0 runuser su sudo systemd-run");
-}
-
 /* Returns true if `next` is the value of the last option in `word`, as after -nw or --wait. An
  * option that `run` lacks will be refused, so any word without a dash may count as its value. */
 static bool is_value_of_option_word(const char *word, const char *next) {
@@ -315,7 +292,7 @@ static bool is_value_of_option_word(const char *word, const char *next) {
 static bool move_name_behind_options(char **at) {
     char *name = *at, **end = at + 1;
 
-    if (!is_option_word(*end) || options_is_user_switch(name))
+    if (!is_option_word(*end) || hint_is_user_switch(name))
         return false;
     if ((*end)[1] != '-' && !options_is_of_run(options_find_letter((*end)[1])))
         return false;
@@ -352,7 +329,7 @@ static enum outcome use_shell_text_as_command(struct options *out, struct error 
         return error_set(why, FAILED, EXIT_USAGE,
                          "there is a command besides the TEXT of -c: put all of it into one pair "
                          "of quotes, as in vlock run NAME -c 'first && second'%s",
-                         options_has_program_as_name(out) ? "; " HINT_NO_NAME : "");
+                         hint_name_is_program(out) ? "; " HINT_NO_NAME : "");
     if (!out->shell[2][strspn(out->shell[2], " \t\n")])
         return error_set(why, FAILED, EXIT_USAGE,
                          "the TEXT of -c is empty: write a command, or check its variable");

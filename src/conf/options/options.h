@@ -223,13 +223,6 @@ enum option options_find_letter(char letter);
 /* Returns true if `vlock run` has this option, which may be OPTIONS. */
 bool options_is_of_run(enum option option);
 
-/* Returns true if NAME could be run as a command, so that the real NAME may be missing. */
-bool options_has_program_as_name(const struct options *options);
-
-/* Returns true for a program such as sudo. No option may follow such a NAME, because
- * `run sudo --user bob -- CMD` would otherwise run CMD as the caller. */
-bool options_is_user_switch(const char *name);
-
 /* Returns true if the option's value is a file path. */
 bool options_takes_path(const struct option_row *row);
 
