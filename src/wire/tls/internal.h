@@ -1,7 +1,7 @@
 /* internal.h - declarations shared by the files of this folder.
  *
  * context.c loads the certificates that all connections share, tls.c handles one connection,
- * and error.c explains why a handshake failed. */
+ * verify.c verifies its server's certificate, and error.c explains why a handshake failed. */
 #ifndef VLOCK_WIRE_TLS_INTERNAL_H
 #define VLOCK_WIRE_TLS_INTERNAL_H
 
@@ -27,6 +27,22 @@ struct tls_context {
 
 /* Returns the context for the connections of `connect`. */
 const struct tls_context *tls_context(const struct connect_options *connect);
+
+struct tls {
+    const struct openssl *ssl;
+    SSL *session;
+    const struct address *address;
+    const struct connect_options *connect;
+    const char *names[1 + ADDRESS_HOSTS]; /* the certificate must match one of these hosts */
+    unsigned name_count;
+    const char *server; /* the entry of `names` that is verified */
+    short events;
+    unsigned long error; /* OpenSSL's error code from the last call that failed */
+};
+
+/* Both prepare a connection for its handshake, in this order. */
+void tls_collect_accepted_names(struct tls *tls);
+bool tls_set_sni(const struct tls *tls);
 
 /* An SSL_CTX_set_cert_verify_callback(): verifies the server's certificate. Returns 1 if it is
  * good. `arg` is the context. */
