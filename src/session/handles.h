@@ -1,5 +1,4 @@
-/* handles.h - the locks of the client, each under the name (HANDLE) by which the client refers to
- * it.
+/* handles.h - the locks of the client, each under a name (HANDLE) that the client has chosen.
  *
  * The requests for one handle are carried out one after another, in the order of their arrival. A
  * lock that the store has granted is released, reported as lost, or counted in `unreleased`. */

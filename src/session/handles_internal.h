@@ -1,6 +1,5 @@
-/* handles_internal.h - shared by the files that implement handles.h. Only they write a struct
- * handle. Each calls only later ones in this order: cancel.c, queue.c, lock.c, acquire.c, handle.c.
- */
+/* handles_internal.h - shared by the files that implement handles.h, which alone write a handle.
+ * Each calls only later ones in this order: cancel.c, queue.c, lock.c, acquire.c, handle.c. */
 #ifndef VLOCK_SESSION_HANDLES_INTERNAL_H
 #define VLOCK_SESSION_HANDLES_INTERNAL_H
 
