@@ -5,8 +5,10 @@
 
 load ../lib/helpers
 load ../lib/clock
+load ../lib/queues
 load ../lib/holders
 load ../lib/recipes
+load ../lib/releases
 
 setup_file() { start_store valkey; }
 
@@ -30,6 +32,159 @@ with_programs() {
     ln -s "$VLOCK_BIN" bin/vlock
     witness bin/make
     export PATH=$PWD/bin:$PATH file=$PWD/token
+}
+
+# start_replica: starts a primary, and its replica on the port $REPLICA.
+start_replica() {
+    start_replicated --replicas 1
+    use_rig
+    REPLICA=$(rig replicas)
+    rig on "$PORT" set filler 1
+    until_true 30 eval 'rig on "$PORT" info replication | grep -q "state=online,offset=[1-9]"'
+    gives 0 run -w 10m "$K" -- true
+}
+
+# --- 4.0.0 -----------------------------------------------------------------------------------
+
+@test "4.0.0, step 1: the release that the step names and this program exclude each other" {
+    use_release "$LAST"
+    version=$(step 4.0.0 1 | sed -n 's/.*Upgrade every host to \([0-9.]*\) first.*/\1/p' | grep .)
+    observe "$OLD" version
+    [[ ${lines[0]} == "vlock $version"* ]]
+    gives 75 run "$K" -- env -i "$OLD" -u "$VLOCK_URL" run -n "$K" -- true
+    old gives 75 run "$K" -- env -i "$VLOCK_BIN" -u "$VLOCK_URL" run -n "$K" -- true
+    gives 0 run -n "$K" -- true
+}
+
+# start_first_step LINE: runs LINE in a shell that lives on as $FIRST, and waits until it has the lock.
+start_first_step() {
+    background sh -ec "$1; : >acquired; exec sleep 600"
+    FIRST=$!
+    until_true 30 rm acquired
+}
+
+@test "4.0.0, step 2: a step that asks owned first can release the job's lock, and break frees it after a refusal" {
+    with_programs
+    line=$(step 4.0.0 2 | code '^vlock owned')
+    release='vlock release --token-file "$file" "$K"'
+    start_first_step "$line"
+    not grep . err
+    observe sh -ec "$line; $release; :"
+    [ "$status/$stderr" = 0/ ]
+    is_free "$K"
+    kill $FIRST
+
+    start_first_step "$line"
+    file=$PWD/of-another-job observe sh -c "$line"
+    [ "$status" -eq 75 ]
+    observe sh -ec "${line#*|| } || ${line% ||*}; $release; :"
+    [ "$status" -eq 66 ]
+    is_held "$K"
+    observe sh -c "$(step 4.0.0 2 | code '^vlock break') --yes"
+    is_free "$K"
+    kill $FIRST
+}
+
+@test "4.0.0, step 3: the advised limit ends a detached locked script that would keep its run waiting" {
+    with_programs
+    option=$(step 4.0.0 3 | code ^--max-runtime)
+    printf '%s\n' 'eval "$(vlock script "$K") exit 1"' 'echo $$ >pid' 'exec sleep 600' >endless
+    job='setsid -f sh endless </dev/null >/dev/null 2>&1; until [ -s pid ]; do sleep 0.05; done; : >ended'
+    for limit in 2s 20s 200s; do # a longer one if the machine has stalled
+        gives 124 run "${option% *}" $limit "$K" -- sh -c "$job"
+        [ ! -e ended ] || break
+    done
+    is_over "$(<pid)"
+    is_free "$K"
+}
+
+# The caller lacks the capability to signal another user's process, and the mock sudo changes nothing but the user.
+@test "4.0.0, step 3: a stop ends the work that a job has left under another user only if vlock may signal it" {
+    ((EUID == 0)) || skip 'only root can start what another cannot kill'
+    with_programs
+    chmod 777 .
+    job='setpriv --reuid 65534 sh -c "sleep 600 >/dev/null 2>&1 & echo \$! >work"; echo $$ >job; exec sleep 600'
+    background setpriv --inh-caps -kill --bounding-set -kill vlock run "$K" -- sh -c "$job"
+    run=$!
+    until_true 30 test -s job
+    gives 75 stop -w 0 --yes "$K"
+    until_true 30 is_over "$(<job)"
+    kill "$(<work)"
+    ends 79 $run
+
+    rm job
+    install /dev/stdin bin/sudo <<<$'#!/bin/sh\nexec "$@"'
+    read -ra advised < <(step 4.0.0 3 | code ^sudo)
+    background "${advised[@]}" "$K" -- sh -c "$job"
+    until_true 30 test -s job
+    gives 0 stop --yes "$K"
+    is_over "$(<work)"
+    ends 79 $!
+}
+
+@test "4.0.0, step 3: with the advised option, a service with only its runtime's socket causes no wait" {
+    find_python
+    cat >service.py <<'PY'
+import multiprocessing, os, time
+if __name__ == "__main__":
+    with multiprocessing.get_context("forkserver").Pool(1):
+        open("began", "w").close()
+        while os.path.exists("began"):
+            time.sleep(0.05)
+    open("ended", "w").close()
+PY
+    job='"$PYTHON" service.py >service.log 2>&1 3>&- & until [ -e began ]; do sleep 0.05; done; : >failed; exit 3'
+    gives 3 run "$(step 4.0.0 3 | code '^--.*-children')" "$K" -- sh -c "$job"
+    [ -z "$stderr" ]
+    is_free "$K"
+    rm began failed
+    until_true 30 rm ended
+
+    background "$VLOCK_BIN" run "$K" -- sh -c "$job"
+    until_true 30 test -e failed
+    pause 3 # longer than the wait for a server
+    rm began
+    gives 0 run "$K" -- test -e ended
+    ends 3 $!
+}
+
+@test "4.0.0, step 4: a job outlives both flushes that the step names, and the advised stop ends it" {
+    start_store valkey
+    export VLOCK_URL=$STORE_URL
+    with_programs
+    enter A "$K"
+    for flush in ALL DB; do
+        cli "$(step 4.0.0 4 | code "^FLUSH$flush")"
+        until_true 30 is_held "$K"
+    done
+    observe sh -c "$(step 4.0.0 4 | code '^vlock stop')"
+    [ "$status" -eq 0 ]
+    goes 79 A
+    stop_server
+}
+
+@test "4.0.0, step 4: behind a proxy that hangs up at WAIT, a job runs only with the advised setting" {
+    start_replica
+    start_dialect hangs-up-at-wait
+    gives 69 -u "$DIALECT_URL" run -n "$K" -- touch ran
+    [ ! -e ran ]
+    step 4.0.0 4 | code '^min-replicas =' | install -Dm 600 /dev/stdin .config/vlock/vlock.conf
+    gives 0 -u "$DIALECT_URL" run -w 10m "$K" -- touch ran
+    [ -e ran ]
+    stop_rig
+}
+
+@test "4.0.0, step 4: with min-replicas-to-write, the advised TTL outlasts a stall that stops a job with a short one" {
+    start_replica
+    rig on "$PORT" config set "$(step 4.0.0 4 | code ^min-replicas-to)" 1
+    read -ra ttl < <(step 4.0.0 4 | code '^-t ')
+    enter long -w 10m "${ttl[@]}" "$K"
+    enter short -w 10m -t 6s "$K-short"
+    rig freeze "$REPLICA"
+    goes 79 short
+    rig revive "$REPLICA"
+    leave long
+    stop_rig
 }
 
 # --- 3.0.0 -----------------------------------------------------------------------------------
@@ -141,16 +296,6 @@ go_on_after_stop() {
     go_on_after_stop 75 :
     go_on_after_stop 79 'vlock release "$K"'
     go_on_after_stop 0 "vlock $(step 3.0.0 8 | code ^release) $K"
-}
-
-# start_replica: starts a primary, and its replica on the port $REPLICA.
-start_replica() {
-    start_replicated --replicas 1
-    use_rig
-    REPLICA=$(rig replicas)
-    rig on "$PORT" set filler 1
-    until_true 30 eval 'rig on "$PORT" info replication | grep -q "state=online,offset=[1-9]"'
-    gives 0 run -w 10m "$K" -- true
 }
 
 @test "3.0.0: a replica protects a plain URL with the two commands that the entry names, and not without either" {
