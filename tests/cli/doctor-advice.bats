@@ -447,3 +447,49 @@ serve_with_data() {
     until_true 30 shows primary master_link_status:up
     shows replica aof_enabled:1
 }
+
+@test "with the setting that is advised for a plain URL, a primary that is cut off grants no lock, also after a restart" {
+    serve primary 'appendonly yes'
+    serve replica "replicaof 127.0.0.1 $(<primary/port)"
+    until_true 30 eval 'on primary info replication | grep "state=online,offset=[1-9]" || ! on primary set filler 1'
+    VLOCK_URL=valkey://127.0.0.1:$(<primary/port)
+    export VLOCK_URL
+    advice_of replicas
+    [ "$status" -eq 0 ]
+    sed -n "/^## $(named_section)\$/,/^## /p" "$TESTS/../docs/hosted.md" | grep '^min-replicas-' >settings
+    { sed 's/^/CONFIG SET /' settings && echo CONFIG REWRITE; } >commands
+    [ "$(on primary <commands | sort -u)" = OK ]
+    examine
+    not found replicas ok 'set min-replicas-to-write'
+    gives 0 run -w 10m "$K" -- true
+
+    crash replica
+    restart primary
+    gives 69 run -n "$K" -- touch ran
+    says NOREPLICAS
+    [ ! -e ran ]
+}
+
+@test "after the advised SENTINEL RESET, Sentinels that were replaced no longer count, also after a restart" {
+    serve primary 'appendonly yes'
+    serve replica "replicaof 127.0.0.1 $(<primary/port)"
+    until_true 30 shows primary state=online
+    configure dead
+    configure dead2
+    serve sentinel "sentinel monitor locks 127.0.0.1 $(<primary/port) 1" \
+        "sentinel known-sentinel locks 127.0.0.1 $(<dead/port) $(printf %040d 1)" \
+        "sentinel known-sentinel locks 127.0.0.1 $(<dead2/port) $(printf %040d 2)"
+    VLOCK_URL=valkey+sentinel://127.0.0.1:$(<sentinel/port)/locks
+    export VLOCK_URL
+    until_true 30 eval 'examine && found sentinel warn "2 of 3 known Sentinels do not answer"'
+    not found sentinel warn 'list all of them'
+    advice_of sentinel
+    read -ra words < <(grep -o 'SENTINEL RESET' advice)
+    [ "$(on sentinel "${words[@]}" locks)" = 1 ]
+    until_true 30 not grep -q known-sentinel sentinel/conf # it saves its state when it finds the replica again
+    restart sentinel
+    examine
+    not found sentinel warn 'do not answer'
+    found sentinel warn 'only one Sentinel'
+    gives 0 run -w 10m "$K" -- true
+}
