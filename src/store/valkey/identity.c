@@ -51,7 +51,7 @@ static void record_identity_result(struct node *node, bool accepted) {
         node->doubted_ms = wrong ? proof->failed_ms : 0;
     if (!wrong && sentinel)
         sentinel_record_used_primary(sentinel, proof->server.history);
-    for (struct valkey_lock *lock = node->locks; lock; lock = lock->next) {
+    for (struct valkey_lock *lock = lock_of(node->users); lock; lock = lock_after(lock)) {
         if (lock->inflight.state == QUEUED && wire_is_open(node->wire))
             valkey_send_request(lock);
         else if (lock->inflight.state == BACKING_OFF && !wrong && sentinel)

@@ -17,9 +17,10 @@ struct store_lock *valkey_lock_new(struct store *store, const char *key) {
 
     if (!lock)
         return NULL;
-    valkey_node_add_lock(lock, v->route.all[0]);
+    lock->node = v->route.all[0];
+    node_add_user(lock->node, &lock->user);
     lock->slot = cluster_slot(key);
-    lock->timer.owner = lock->by_key.owner = lock->by_id.owner = lock;
+    lock->user.owner = lock->timer.owner = lock->by_key.owner = lock->by_id.owner = lock;
     lock->by_watched_key.owner = lock->by_slot.owner = lock;
     lock->by_slot.hash = lock->slot;
     lock->by_key.hash = lock->by_watched_key.hash = text_hash(key, strlen(key));
@@ -64,8 +65,6 @@ void valkey_cancel(struct store_lock *base) {
     valkey_wake_at(lock, CLOCK_NEVER);
 }
 
-/* If replies are pending, their commands still point to the lock, so valkey_on_command_done() frees
- * it later. */
 void valkey_lock_free(struct store_lock *base) {
     struct valkey_lock *lock = (struct valkey_lock *)base;
 
@@ -73,13 +72,8 @@ void valkey_lock_free(struct store_lock *base) {
     valkey_set_waiter_id(lock, "");
     valkey_watch_key(lock, false);
     table_remove(&valkey_of(lock)->by_key, &lock->by_key);
-    valkey_node_remove_lock(lock);
     valkey_forget_pause(lock);
     free(lock->deferred.holder);
-    lock->deferred.holder = NULL;
     free(lock->own.unless);
-    lock->own.unless = NULL;
-    lock->freed = true;
-    if (!lock->unanswered)
-        free(lock);
+    node_release_user(lock->node, &lock->user);
 }

@@ -7,31 +7,60 @@
 
 /* ---- the locks of a node ---- */
 
-void valkey_node_remove_lock(struct valkey_lock *lock) {
-    struct node *node = lock->node;
-
-    if (node->ended.next == lock)
-        node->ended.next = lock->next;
-    *(lock->next ? &lock->next->before : &node->last) = lock->before;
-    *(lock->before ? &lock->before->next : &node->locks) = lock->next;
+void node_add_user(struct node *node, struct node_user *user) {
+    user->before = node->last;
+    user->next = NULL;
+    *(node->last ? &node->last->next : &node->users) = user;
+    node->last = user;
 }
 
-void valkey_node_add_lock(struct valkey_lock *lock, struct node *node) {
-    lock->node = node;
-    lock->before = node->last;
-    lock->next = NULL;
-    *(node->last ? &node->last->next : &node->locks) = lock;
-    node->last = lock;
+void node_remove_user(struct node *node, struct node_user *user) {
+    if (node->ended.next == user)
+        node->ended.next = user->next;
+    *(user->next ? &user->next->before : &node->last) = user->before;
+    *(user->before ? &user->before->next : &node->users) = user->next;
+}
+
+void node_release_user(struct node *node, struct node_user *user) {
+    node_remove_user(node, user);
+    user->is_gone = true;
+    if (!user->unanswered)
+        free(user->owner);
+}
+
+void valkey_on_command_done(const struct pending_reply *sent) {
+    struct node_user *user = sent->owner;
+
+    if (user && --user->unanswered == 0 && user->is_gone)
+        free(user->owner);
+}
+
+void node_join_barrier(struct node *node, struct node_user *user) {
+    user->next_deferred = node->deferred;
+    user->deferred_at = &node->deferred;
+    if (node->deferred)
+        node->deferred->deferred_at = &user->next_deferred;
+    node->deferred = user;
+}
+
+void node_leave_barrier(struct node_user *user) {
+    if (!user->deferred_at)
+        return;
+    *user->deferred_at = user->next_deferred;
+    if (user->next_deferred)
+        user->next_deferred->deferred_at = user->deferred_at;
+    user->deferred_at = NULL;
+}
+
+struct node_user *node_take_unnotified_user(struct node *node) {
+    struct node_user *user = node->ended.next;
+
+    if (user)
+        node->ended.next = user->next;
+    return user;
 }
 
 /* ---- the node ---- */
-
-void valkey_on_command_done(const struct pending_reply *sent) {
-    struct valkey_lock *lock = sent->owner;
-
-    if (lock && --lock->unanswered == 0 && lock->freed)
-        free(lock);
-}
 
 bool valkey_node_prepare(struct node *node, bool is_url) {
     struct valkey *v = node->store;
@@ -55,39 +84,33 @@ bool valkey_node_prepare(struct node *node, bool is_url) {
 }
 
 void valkey_node_free(struct node *node) {
-    for (struct valkey_lock *lock = node->locks, *next; lock; lock = next) {
-        next = lock->next;
-        valkey_forget_pause(lock);
-        free(lock->deferred.holder);
-        free(lock->own.unless);
-        free(lock);
-    }
+    wire_free(node->wire);
     free(node->own);
     free(node);
 }
 
 /* ---- its connection ---- */
 
-void valkey_send_aux(struct node *node, struct valkey_lock *lock, enum aux_command aux,
-                     unsigned argc, const char **argv) {
-    if (wire_send_words(node->wire, (struct pending_reply){.owner = lock, .serial = aux}, argc,
+void valkey_send_aux(struct node *node, struct node_user *user, enum aux_command aux, unsigned argc,
+                     const char **argv) {
+    if (wire_send_words(node->wire, (struct pending_reply){.owner = user, .serial = aux}, argc,
                         argv) &&
-        lock)
-        lock->unanswered++;
+        user)
+        user->unanswered++;
 }
 
 bool valkey_database_is_selected(const struct node *node) {
     return node->on.selected || !node->store->address->db;
 }
 
-void valkey_select_database(struct node *node, struct valkey_lock *lock, enum aux_command aux) {
+void valkey_select_database(struct node *node, struct node_user *user, enum aux_command aux) {
     char number[16];
     const char *select[] = {"SELECT", number};
 
     if (valkey_database_is_selected(node))
         return;
     snprintf(number, sizeof number, "%u", node->store->address->db);
-    valkey_send_aux(node, lock, aux, 2, select);
+    valkey_send_aux(node, user, aux, 2, select);
 }
 
 void valkey_end_connection(struct node *node, bool unsure, bool anew) {
@@ -96,7 +119,7 @@ void valkey_end_connection(struct node *node, bool unsure, bool anew) {
     node->ended.unsure = unsure;
     node->ended.anew = anew;
     node->ended.had_reply = node->on.answered;
-    node->ended.next = node->locks;
+    node->ended.next = node->users;
     if (!node->on.answered || node->on.silent)
         node->failed_ms = clock_now_ms();
     node->on = (struct connection_state){.number = 0};

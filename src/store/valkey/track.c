@@ -15,9 +15,9 @@ void valkey_track_key(struct valkey_lock *lock, enum aux_command aux) {
 
     connect_log(node->store->connect, "> CLIENT CACHING YES, PTTL %s", lock->base.key);
     if (!node->on.tracking)
-        valkey_send_aux(node, lock, aux, 5, on);
-    valkey_send_aux(node, lock, aux, 3, caching);
-    valkey_send_aux(node, lock, aux, 2, read);
+        valkey_send_aux(node, &lock->user, aux, 5, on);
+    valkey_send_aux(node, &lock->user, aux, 3, caching);
+    valkey_send_aux(node, &lock->user, aux, 2, read);
     node->on.tracking = true;
     lock->wait.tracked_on = node->on.number;
     valkey_watch_key(lock, true);

@@ -152,7 +152,7 @@ static void add_info(char *reply) {
 }
 
 static void reply_to_script(char *reply, const struct command *command) {
-    const struct request *request = &((const struct valkey_lock *)command->sent.owner)->request;
+    const struct request *request = &lock_of(command->sent.owner)->request;
     int64_t left_ms = request->ttl_ms ? request->ttl_ms : -2;
 
     if (servers.expires_ms)

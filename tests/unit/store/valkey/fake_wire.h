@@ -100,7 +100,7 @@ bool wire_send_words(struct wire *wire, struct pending_reply sent, unsigned argc
     command.sent.command = argv[0];
     command.is_script = sent.owner && text_begins(argv[0], "EVAL");
     if (command.is_script)
-        stpcpy(text, valkey_script_name(sent.owner));
+        stpcpy(text, valkey_script_name(lock_of(sent.owner)));
     else if (text_begins(argv[0], "EVAL"))
         stpcpy(text, *argv[argc - 1] == '1' ? "TOUCH" : "TOUCH if it exists");
     else
