@@ -15,7 +15,7 @@ static bool has_announced_address(const struct node *node) {
 
 /* ---- the identity query ---- */
 
-void valkey_identity_query(struct node *node) {
+void route_query_identity(struct node *node) {
     const struct route *route = &node->store->route;
     const char *words[] = {route->sentinel ? "INFO" : "CLUSTER", "SLOTS"};
 
@@ -24,11 +24,11 @@ void valkey_identity_query(struct node *node) {
     if (!route->sentinel && route->node_ids.has_reply && !route->node_ids.count)
         return; /* the trusted node has refused, so there is nothing to compare with */
     connect_log(node->store->connect, "> %s", route->sentinel ? "INFO" : "CLUSTER SLOTS");
-    valkey_send_aux(node, NULL, AUX_PROOF, route->sentinel ? 1 : 2, words);
+    node_send(node, NULL, AUX_PROOF, route->sentinel ? 1 : 2, words);
     node->on.proof.state = PROOF_ASKED;
 }
 
-bool valkey_identity_awaits_node_ids(const struct node *node) {
+bool route_awaits_node_ids(const struct node *node) {
     const struct route *route = &node->store->route;
 
     return node->on.proof.state == PROOF_ASKED && route->mapping && !route->node_ids.has_reply &&
@@ -43,7 +43,7 @@ static void record_identity_result(struct node *node, bool accepted) {
 
     proof->state = accepted ? PROOF_ACCEPTED : PROOF_FAILED;
     proof->failed_ms = clock_now_ms();
-    wrong = valkey_is_wrong_server(node);
+    wrong = node_is_wrong_server(node);
     if (wrong)
         connect_log(node->store->connect, "< %s is not known to be the server meant",
                     node->address->display);
@@ -68,7 +68,7 @@ static void warn_identity_unchecked(struct node *node, const redisReply *reply) 
         wire_greeting_error(node->wire) ||
         (reply->type == REDIS_REPLY_ERROR && server_error_fault(reply->str) == FAULT_LOGIN);
 
-    if (v->warned || wants_login || valkey_is_wrong_server(node))
+    if (v->warned || wants_login || node_is_wrong_server(node))
         return;
     v->warned = true;
     error_set(&v->store.unchecked, FAILED, EXIT_REFUSED,
@@ -109,7 +109,7 @@ static void on_cluster_slots_reply(struct node *node, const redisReply *slots) {
 /* Handles the reply to INFO or CLUSTER SLOTS. Only a permanent refusal lets a server skip the
  * check. A transient error closes the connection: a server that is busy with a script refuses the
  * check, but might still run the request that follows. */
-void valkey_identity_on_reply(struct node *node, const redisReply *reply) {
+void route_on_identity_reply(struct node *node, const redisReply *reply) {
     struct route *route = &node->store->route;
     struct error why;
 
@@ -117,7 +117,7 @@ void valkey_identity_on_reply(struct node *node, const redisReply *reply) {
         !wire_greeting_error(node->wire)) {
         server_error_set(&why, node->address->display, route->sentinel ? "INFO" : "CLUSTER",
                          reply->str);
-        valkey_disconnect(node, &why);
+        node_disconnect(node, &why);
     } else if (route->sentinel) {
         on_info_reply(node, reply);
     } else if (route->node_ids.has_reply || route->node_ids.count) {
@@ -125,11 +125,11 @@ void valkey_identity_on_reply(struct node *node, const redisReply *reply) {
     } else {
         error_set(&why, FAILED, EXIT_UNREACHABLE, "no node has told whether %s is of the cluster",
                   node->address->display);
-        valkey_disconnect(node, &why);
+        node_disconnect(node, &why);
     }
 }
 
-void valkey_identity_recheck(struct node *node) {
+void route_recheck_identity(struct node *node) {
     struct service_facts service;
 
     if (node->on.proof.state != PROOF_FAILED)
@@ -148,7 +148,7 @@ static bool is_outside_cluster(const struct node *node) {
            (has_announced_address(node) || node->store->address->topology == ADDRESS_CLUSTER);
 }
 
-bool valkey_is_wrong_server(const struct node *node) {
+bool node_is_wrong_server(const struct node *node) {
     return node->on.proof.state == PROOF_FAILED || is_outside_cluster(node);
 }
 
@@ -186,7 +186,7 @@ bool valkey_identity_allows_request(const struct valkey_lock *lock) {
     if (needs_holder_token(request) || request->kind == REQ_WITHDRAW)
         /* such a request can change only our own grant or queue entry */
         return true;
-    if (valkey_is_wrong_server(node))
+    if (node_is_wrong_server(node))
         return may_report_lost_holder(lock);
     if (node->on.proof.state == PROOF_ACCEPTED)
         return true;
@@ -201,7 +201,7 @@ bool valkey_identity_allows_request(const struct valkey_lock *lock) {
 bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes) {
     const struct valkey *v = valkey_of(lock);
 
-    if (!valkey_is_wrong_server(lock->node))
+    if (!node_is_wrong_server(lock->node))
         return false;
     if (lock->request.kind == REQ_WITHDRAW)
         return !v->route.sentinel; /* in a cluster, another node may have the acquire */
@@ -241,17 +241,17 @@ static bool may_retry_wrong_server(const struct valkey_lock *lock) {
         return true; /* the URL has worked before */
     if (has_announced_address(lock->node) && lock->request.retry.patient)
         return true; /* the caller can wait for the cluster */
-    return lock->inflight.guessed && valkey_route_has_alternative(lock); /* only a fallback node */
+    return lock->inflight.guessed && route_has_alternative(lock); /* only a fallback node */
 }
 
-enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct error *why) {
+enum attempt_end route_reject_wrong_server(struct valkey_lock *lock, struct error *why) {
     struct node *node = lock->node;
     struct valkey *v = node->store;
 
     if (v->route.sentinel)
         return reject_unproven_primary(node, why);
     node->failed_ms = clock_now_ms();
-    valkey_route_forget_slots(node);
+    route_forget_slots(node);
     if (has_announced_address(node)) {
         error_set(why, FAILED, EXIT_CONFIG, "%s is %s", node->address->display,
                   is_outside_cluster(node) ? "a server that is in no cluster"
@@ -260,7 +260,7 @@ enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct e
         why->cause = CAUSE_TOPOLOGY;
         v->route.node_ids.has_reply = false; /* our own list of node ids may be outdated */
     } else {
-        valkey_connection_is_unusable(node, why);
+        node_is_unusable(node, why);
     }
     if (!may_retry_wrong_server(lock))
         return ATTEMPT_REJECTED;
@@ -269,10 +269,10 @@ enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct e
     return ATTEMPT_NOT_SENT;
 }
 
-void valkey_disconnect_if_wrong_server(struct node *node) {
+void route_disconnect_if_wrong_server(struct node *node) {
     struct error why;
 
-    if (!valkey_is_wrong_server(node))
+    if (!node_is_wrong_server(node))
         return;
     if (node->on.sent != node->on.answered)
         return; /* a grant may still have to be undone there */
@@ -281,5 +281,5 @@ void valkey_disconnect_if_wrong_server(struct node *node) {
         return; /* the Sentinels may still verify it, and holders use this connection meanwhile */
     error_set(&why, FAILED, EXIT_UNREACHABLE, "%s is not the server meant", node->address->display);
     address_append_map_advice(node->address, &why);
-    valkey_disconnect(node, &why);
+    node_disconnect(node, &why);
 }

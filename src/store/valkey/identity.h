@@ -47,19 +47,19 @@ struct proof {
 
 /* The first function sends the identity query on a new connection, if its address was announced.
  * The second handles the reply. */
-void valkey_identity_query(struct node *node);
-void valkey_identity_on_reply(struct node *node, const redisReply *reply);
+void route_query_identity(struct node *node);
+void route_on_identity_reply(struct node *node, const redisReply *reply);
 
 /* Returns true while the node's replies must stay unread, because the node ids to compare with have
  * not arrived from a trusted node yet. */
-bool valkey_identity_awaits_node_ids(const struct node *node);
+bool route_awaits_node_ids(const struct node *node);
 
 /* Repeats a failed identity check with the Sentinels' latest reports. */
-void valkey_identity_recheck(struct node *node);
+void route_recheck_identity(struct node *node);
 
 /* Returns true if the server on the current connection has failed the identity check, or has turned
  * out not to be a cluster node although it should be one. */
-bool valkey_is_wrong_server(const struct node *node);
+bool node_is_wrong_server(const struct node *node);
 
 /* Returns true if the request may be sent to its node now. */
 bool valkey_identity_allows_request(const struct valkey_lock *lock);
@@ -69,10 +69,10 @@ bool valkey_identity_allows_request(const struct valkey_lock *lock);
 bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes);
 
 /* Explains in `why` that the lock's node is a wrong server, and returns how the attempt ends. */
-enum attempt_end valkey_identity_fail_attempt(struct valkey_lock *lock, struct error *why);
+enum attempt_end route_reject_wrong_server(struct valkey_lock *lock, struct error *why);
 
 /* Call it before an attempt. Disconnects from a wrong server if a new connection may lead to the
  * right one. */
-void valkey_disconnect_if_wrong_server(struct node *node);
+void route_disconnect_if_wrong_server(struct node *node);
 
 #endif

@@ -28,7 +28,7 @@ void node_release_user(struct node *node, struct node_user *user) {
         free(user->owner);
 }
 
-void valkey_on_command_done(const struct pending_reply *sent) {
+void node_on_command_done(const struct pending_reply *sent) {
     struct node_user *user = sent->owner;
 
     if (user && --user->unanswered == 0 && user->is_gone)
@@ -62,7 +62,7 @@ struct node_user *node_take_unnotified_user(struct node *node) {
 
 /* ---- the node ---- */
 
-bool valkey_node_prepare(struct node *node, bool is_url) {
+bool node_prepare(struct node *node, bool is_url) {
     struct valkey *v = node->store;
 
     if (node->wire)
@@ -77,13 +77,13 @@ bool valkey_node_prepare(struct node *node, bool is_url) {
     node->wire = wire_new(node->address, v->connect);
     if (!node->wire)
         return false;
-    wire_on_unanswered(node->wire, valkey_on_command_done);
+    wire_on_unanswered(node->wire, node_on_command_done);
     node->next = v->nodes;
     v->nodes = node;
     return true;
 }
 
-void valkey_node_free(struct node *node) {
+void node_free(struct node *node) {
     wire_free(node->wire);
     free(node->own);
     free(node);
@@ -91,29 +91,29 @@ void valkey_node_free(struct node *node) {
 
 /* ---- its connection ---- */
 
-void valkey_send_aux(struct node *node, struct node_user *user, enum aux_command aux, unsigned argc,
-                     const char **argv) {
+void node_send(struct node *node, struct node_user *user, enum aux_command aux, unsigned argc,
+               const char **argv) {
     if (wire_send_words(node->wire, (struct pending_reply){.owner = user, .serial = aux}, argc,
                         argv) &&
         user)
         user->unanswered++;
 }
 
-bool valkey_database_is_selected(const struct node *node) {
+bool node_has_selected_database(const struct node *node) {
     return node->on.selected || !node->store->address->db;
 }
 
-void valkey_select_database(struct node *node, struct node_user *user, enum aux_command aux) {
+void node_select_database(struct node *node, struct node_user *user, enum aux_command aux) {
     char number[16];
     const char *select[] = {"SELECT", number};
 
-    if (valkey_database_is_selected(node))
+    if (node_has_selected_database(node))
         return;
     snprintf(number, sizeof number, "%u", node->store->address->db);
-    valkey_send_aux(node, user, aux, 2, select);
+    node_send(node, user, aux, 2, select);
 }
 
-void valkey_end_connection(struct node *node, bool unsure, bool anew) {
+void node_end_connection(struct node *node, bool unsure, bool anew) {
     node->ends++;
     node->role_ends += node->on.role_open;
     node->ended.unsure = unsure;
@@ -123,20 +123,20 @@ void valkey_end_connection(struct node *node, bool unsure, bool anew) {
     if (!node->on.answered || node->on.silent)
         node->failed_ms = clock_now_ms();
     node->on = (struct connection_state){.number = 0};
-    valkey_route_forget_slots(node);
+    route_forget_slots(node);
 }
 
-void valkey_disconnect(struct node *node, const struct error *why) {
-    if (node->on.silent || why->cause == CAUSE_REPLICA || valkey_is_wrong_server(node))
+void node_disconnect(struct node *node, const struct error *why) {
+    if (node->on.silent || why->cause == CAUSE_REPLICA || node_is_wrong_server(node))
         wire_penalize_address(node->wire);
     node->ended.why = *why;
     node->ended.why.cause =
         CAUSE_UNREACHABLE; /* so that the other requests retry instead of failing */
     wire_disconnect(node->wire);
-    valkey_end_connection(node, true, false);
+    node_end_connection(node, true, false);
 }
 
-int64_t valkey_last_activity_ms(const struct node *node) {
+int64_t node_last_activity_ms(const struct node *node) {
     int64_t heard_ms = wire_last_read_ms(node->wire);
 
     return node->on.barrier.until_ms > heard_ms ? node->on.barrier.until_ms : heard_ms;

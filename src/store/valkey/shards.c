@@ -73,7 +73,7 @@ bool valkey_list_primaries_from_reply(struct valkey_lock *lock, const redisReply
 
     lock->inflight.shards_asked = true;
     if (read) {
-        valkey_route_on_slot_map(lock->node, reply);
+        route_on_slot_map(lock->node, reply);
         report_key_per_primary(shards, lock->request.listing);
     }
     free(shards);

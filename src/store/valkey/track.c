@@ -15,15 +15,15 @@ void valkey_track_key(struct valkey_lock *lock, enum aux_command aux) {
 
     connect_log(node->store->connect, "> CLIENT CACHING YES, PTTL %s", lock->base.key);
     if (!node->on.tracking)
-        valkey_send_aux(node, &lock->user, aux, 5, on);
-    valkey_send_aux(node, &lock->user, aux, 3, caching);
-    valkey_send_aux(node, &lock->user, aux, 2, read);
+        node_send(node, &lock->user, aux, 5, on);
+    node_send(node, &lock->user, aux, 3, caching);
+    node_send(node, &lock->user, aux, 2, read);
     node->on.tracking = true;
     lock->wait.tracked_on = node->on.number;
     valkey_watch_key(lock, true);
 }
 
-bool valkey_give_up_tracking_if_refused(struct node *node, const char *error) {
+bool node_give_up_tracking_if_refused(struct node *node, const char *error) {
     enum server_fault fault = server_error_fault(error);
 
     if (fault == FAULT_MOVED || fault == FAULT_ASK) /* only this key is elsewhere */

@@ -69,7 +69,7 @@ static struct replica_view count_again(struct store_lock *base, int first_ms, in
     start_ms = clock_now_ms();
     valkey_count_replicas(lock, 0);
     run_store(50, &event);
-    return valkey_replica_view(lock->node);
+    return route_replica_view(lock->node);
 }
 
 static void test_when_a_replica_was_missed(void) {
@@ -100,9 +100,9 @@ static void test_objection_is_remembered(void) {
         servers.sentinels[i] = (struct fake_sentinel){.replicas = "0", .silent_ms = 3000};
     succeeds(lock, acquire);
     count_again(lock, 0, GONE);
-    valkey_confirm_primary(node);
+    route_confirm_primary(node);
     run_store(50, &event);
-    check(valkey_replica_view(node).known == 2,
+    check(route_replica_view(node).known == 2,
           "a replica that the Sentinels do not know is missed until they confirm the primary");
 }
 

@@ -16,7 +16,7 @@ static struct node *node_of(const struct store_lock *lock) {
 }
 
 static bool has_grace(const struct node *node) {
-    return valkey_outage_grace_left_ms(node) > 0;
+    return node_outage_grace_left_ms(node) > 0;
 }
 
 static void test_redirection_without_a_host(void) {
@@ -56,8 +56,8 @@ static void test_which_failures_are_an_outage(void) {
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct node *node = node_of(open_lock(SERVER, NULL));
 
-        valkey_record_outage(node, cases[i].first);
-        valkey_record_outage(node, cases[i].second);
+        node_record_outage(node, cases[i].first);
+        node_record_outage(node, cases[i].second);
         check(has_grace(node) == cases[i].is_outage, "%s", cases[i].title);
     }
 }
@@ -70,7 +70,7 @@ static void test_grace_in_a_cluster(void) {
           "a host of the URL that is down causes no grace at the next");
     lock = open_lock(TWO_NODES, &(struct servers){.down = 7000});
     first = node_of(lock);
-    valkey_record_outage(first, ATTEMPT_NOT_SENT);
+    node_record_outage(first, ATTEMPT_NOT_SENT);
     check(succeeds(lock, acquire) && has_grace(node_of(lock)) && !has_grace(first),
           "the grace after an outage goes to the node that takes the lock over");
     lock = open_lock(CLUSTER, &(struct servers){.script = "-CLUSTERDOWN now", .until_ms = 100});
@@ -89,13 +89,13 @@ static void test_grace_behind_sentinels(void) {
     check(succeeds(lock, acquire) && !has_grace(node), "the first primary gets no grace");
     for (int i = 0; i < 3; i++)
         servers.sentinels[i].epoch = 1;
-    valkey_confirm_primary(node);
+    route_confirm_primary(node);
     run_store(100, &event);
     check(has_grace(node), "its successor does");
     run_store(GRACE_MS, &event);
     check(!has_grace(node), "until the restart grace is over");
-    valkey_record_outage(node, ATTEMPT_NOT_SENT);
-    valkey_record_failover(node);
+    node_record_outage(node, ATTEMPT_NOT_SENT);
+    node_record_failover(node);
     run_store(2 * GRACE_MS, &event);
     check(has_grace(node), "after an outage, that begins only with the first answer");
 }
