@@ -9,23 +9,16 @@
 /* After this uptime, the Sentinels would have learnt the run id of a restarted primary. */
 enum { RESTARTED_S = SENTINEL_STALE_MS * 2 / 1000 };
 
-static bool has_announced_address(const struct node *node) {
-    return *node->announced.host;
-}
-
 /* ---- the identity query ---- */
 
 void route_query_identity(struct node *node) {
     const struct route *route = &node->store->route;
-    const char *words[] = {route->sentinel ? "INFO" : "CLUSTER", "SLOTS"};
 
-    if (!has_announced_address(node))
+    if (!*node->announced.host)
         return; /* the address is from the URL, so it is trusted */
     if (!route->sentinel && route->node_ids.has_reply && !route->node_ids.count)
         return; /* the trusted node has refused, so there is nothing to compare with */
-    connect_log(node->store->connect, "> %s", route->sentinel ? "INFO" : "CLUSTER SLOTS");
-    node_send(node, NULL, AUX_PROOF, route->sentinel ? 1 : 2, words);
-    node->on.proof.state = PROOF_ASKED;
+    node_send_identity_query(node);
 }
 
 bool route_awaits_node_ids(const struct node *node) {
@@ -38,19 +31,12 @@ bool route_awaits_node_ids(const struct node *node) {
 /* Records the result of the identity check, and resumes the requests that waited for it. */
 static void record_identity_result(struct node *node, bool accepted) {
     struct sentinel *sentinel = node->store->route.sentinel;
-    struct proof *proof = &node->on.proof;
     bool wrong;
 
-    proof->state = accepted ? PROOF_ACCEPTED : PROOF_FAILED;
-    proof->failed_ms = clock_now_ms();
+    node_record_identity(node, accepted);
     wrong = node_is_wrong_server(node);
-    if (wrong)
-        connect_log(node->store->connect, "< %s is not known to be the server meant",
-                    node->address->display);
-    if (!wrong || !node->doubted_ms)
-        node->doubted_ms = wrong ? proof->failed_ms : 0;
     if (!wrong && sentinel)
-        sentinel_record_used_primary(sentinel, proof->server.history);
+        sentinel_record_used_primary(sentinel, node->store->route.primary.history);
     for (struct valkey_lock *lock = lock_of(node->users); lock; lock = lock_after(lock)) {
         if (lock->inflight.state == QUEUED && wire_is_open(node->wire))
             valkey_send_request(lock);
@@ -82,16 +68,16 @@ static void warn_identity_unchecked(struct node *node, const redisReply *reply) 
 
 static void on_info_reply(struct node *node, const redisReply *info) {
     struct service_facts service = sentinel_reports_for_identity_check(node->store->route.sentinel);
-    struct proof *proof = &node->on.proof;
+    struct route *route = &node->store->route;
     enum identity identity;
     bool restarted;
 
-    proof->server = identity_read_info(info->type == REDIS_REPLY_ERROR ? NULL
-                                       : info->str                     ? info->str
-                                                                       : "");
-    identity = identity_check_primary(&proof->server, &service);
-    restarted = service.same_address && proof->server.up_s < RESTARTED_S;
-    proof->likely = restarted || identity == IDENTITY_PROMOTED;
+    route->primary = identity_read_info(info->type == REDIS_REPLY_ERROR ? NULL
+                                        : info->str                     ? info->str
+                                                                        : "");
+    identity = identity_check_primary(&route->primary, &service);
+    restarted = service.same_address && route->primary.up_s < RESTARTED_S;
+    route->is_likely_primary = restarted || identity == IDENTITY_PROMOTED;
     if (identity == IDENTITY_NO_INFO)
         warn_identity_unchecked(node, info);
     record_identity_result(node, !identity_is_refused(identity));
@@ -135,22 +121,11 @@ void route_recheck_identity(struct node *node) {
     if (node->on.proof.state != PROOF_FAILED)
         return;
     service = sentinel_reports_for_identity_check(node->store->route.sentinel);
-    if (identity_is_proven(identity_check_primary(&node->on.proof.server, &service)))
+    if (identity_is_proven(identity_check_primary(&node->store->route.primary, &service)))
         record_identity_result(node, true);
 }
 
 /* ---- which requests and replies are allowed ---- */
-
-static bool is_outside_cluster(const struct node *node) {
-    enum server_mode mode = wire_mode(node->wire);
-
-    return !node->store->route.sentinel && (mode == MODE_STANDALONE || mode == MODE_SENTINEL) &&
-           (has_announced_address(node) || node->store->address->topology == ADDRESS_CLUSTER);
-}
-
-bool node_is_wrong_server(const struct node *node) {
-    return node->on.proof.state == PROOF_FAILED || is_outside_cluster(node);
-}
 
 /* Returns true if only the holder's own server can answer the request with YES. */
 static bool needs_holder_token(const struct request *request) {
@@ -165,7 +140,7 @@ static bool needs_holder_token(const struct request *request) {
  * server's answer is not used. Once the server has granted the lock, there is nothing left to tell
  * it. */
 static bool may_report_lost_holder(const struct valkey_lock *lock) {
-    return lock->node->on.proof.likely && lock->request.kind == REQ_ACQUIRE &&
+    return valkey_of(lock)->route.is_likely_primary && lock->request.kind == REQ_ACQUIRE &&
            lock->request.waits && *lock->wait.ticket && lock->inflight.undo != REQ_RELEASE;
 }
 
@@ -223,7 +198,7 @@ bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes) {
 
 static enum attempt_end reject_unproven_primary(struct node *node, struct error *why) {
     struct sentinel *sentinel = node->store->route.sentinel;
-    const char *run = node->on.proof.server.run;
+    const char *run = node->store->route.primary.run;
 
     error_set(why, FAILED, EXIT_UNREACHABLE,
               "%s is not the server that the Sentinels monitor: %s%.8s", node->address->display,
@@ -239,7 +214,7 @@ static enum attempt_end reject_unproven_primary(struct node *node, struct error 
 static bool may_retry_wrong_server(const struct valkey_lock *lock) {
     if (valkey_of(lock)->served)
         return true; /* the URL has worked before */
-    if (has_announced_address(lock->node) && lock->request.retry.patient)
+    if (*lock->node->announced.host && lock->request.retry.patient)
         return true; /* the caller can wait for the cluster */
     return lock->inflight.guessed && route_has_alternative(lock); /* only a fallback node */
 }
@@ -250,12 +225,12 @@ enum attempt_end route_reject_wrong_server(struct valkey_lock *lock, struct erro
 
     if (v->route.sentinel)
         return reject_unproven_primary(node, why);
-    node->failed_ms = clock_now_ms();
+    node_mark_failed(node, NULL);
     route_forget_slots(node);
-    if (has_announced_address(node)) {
+    if (*node->announced.host) {
         error_set(why, FAILED, EXIT_CONFIG, "%s is %s", node->address->display,
-                  is_outside_cluster(node) ? "a server that is in no cluster"
-                                           : "not a node of this cluster");
+                  node_is_outside_cluster(node) ? "a server that is in no cluster"
+                                                : "not a node of this cluster");
         address_append_map_advice(node->address, why);
         why->cause = CAUSE_TOPOLOGY;
         v->route.node_ids.has_reply = false; /* our own list of node ids may be outdated */

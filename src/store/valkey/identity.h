@@ -40,9 +40,6 @@ struct proof {
         PROOF_FAILED /* with Sentinels, only until they confirm the server */
     } state;
     int64_t failed_ms;
-    struct server_facts server; /* with Sentinels: the server's reply to INFO */
-    /* the server is probably the primary, just after a restart or a failover */
-    bool likely;
 };
 
 /* The first function sends the identity query on a new connection, if its address was announced.
@@ -56,10 +53,6 @@ bool route_awaits_node_ids(const struct node *node);
 
 /* Repeats a failed identity check with the Sentinels' latest reports. */
 void route_recheck_identity(struct node *node);
-
-/* Returns true if the server on the current connection has failed the identity check, or has turned
- * out not to be a cluster node although it should be one. */
-bool node_is_wrong_server(const struct node *node);
 
 /* Returns true if the request may be sent to its node now. */
 bool valkey_identity_allows_request(const struct valkey_lock *lock);

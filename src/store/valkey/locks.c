@@ -38,6 +38,12 @@ void valkey_watch_key(struct valkey_lock *lock, bool watches) {
     lock->watches_key = watches;
 }
 
+void valkey_track_key(struct valkey_lock *lock, enum aux_command aux) {
+    node_track_key(lock->node, &lock->user, aux, lock->base.key);
+    lock->wait.tracked_on = lock->node->on.number;
+    valkey_watch_key(lock, true);
+}
+
 void valkey_set_waiter_id(struct valkey_lock *lock, const char *id) {
     struct valkey *v = valkey_of(lock);
 

@@ -1,8 +1,10 @@
 /* node.c - one server of the store: its connection, and the locks whose requests go there. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/clock.h"
+#include "conf/address/map.h"
 #include "store/valkey/internal.h"
 
 /* ---- the locks of a node ---- */
@@ -35,23 +37,6 @@ void node_on_command_done(const struct pending_reply *sent) {
         free(user->owner);
 }
 
-void node_join_barrier(struct node *node, struct node_user *user) {
-    user->next_deferred = node->deferred;
-    user->deferred_at = &node->deferred;
-    if (node->deferred)
-        node->deferred->deferred_at = &user->next_deferred;
-    node->deferred = user;
-}
-
-void node_leave_barrier(struct node_user *user) {
-    if (!user->deferred_at)
-        return;
-    *user->deferred_at = user->next_deferred;
-    if (user->next_deferred)
-        user->next_deferred->deferred_at = user->deferred_at;
-    user->deferred_at = NULL;
-}
-
 struct node_user *node_take_unnotified_user(struct node *node) {
     struct node_user *user = node->ended.next;
 
@@ -62,24 +47,50 @@ struct node_user *node_take_unnotified_user(struct node *node) {
 
 /* ---- the node ---- */
 
-bool node_prepare(struct node *node, bool is_url) {
-    struct valkey *v = node->store;
+struct node *node_new(const struct address *url, const struct connect_options *connect,
+                      uint16_t number, bool is_seed) {
+    struct node *node = calloc(1, sizeof *node);
+
+    if (!node)
+        return NULL;
+    node->url = url;
+    node->connect = connect;
+    node->number = number;
+    if (is_seed)
+        node->server = url->hosts[number - 1];
+    node->trust = url->topology == ADDRESS_CLUSTER ? TRUST_SERVER_OR_URL : TRUST_SERVER;
+    return node;
+}
+
+void node_set_announced(struct node *node, const struct endpoint *announced,
+                        enum address_trust trust) {
+    node->server = node->announced = *announced;
+    map_address(node->connect->map, &node->server);
+    node->trust = trust;
+    node->failed_ms = node->doubted_ms = 0;
+    if (node->own)
+        address_of_announced(node->url, node->connect->map, announced, trust, node->own);
+}
+
+bool node_prepare(struct node *node, struct node **list) {
+    bool is_url = node->number == 1 && node->url->topology == ADDRESS_ONE;
 
     if (node->wire)
         return true;
     if (!is_url && !node->own && !(node->own = malloc(sizeof *node->own)))
         return false;
     if (*node->announced.host)
-        address_of_announced(v->address, v->connect->map, &node->announced, node->trust, node->own);
+        address_of_announced(node->url, node->connect->map, &node->announced, node->trust,
+                             node->own);
     else if (!is_url)
-        address_of_server(v->address, &node->server, node->trust, node->own);
-    node->address = is_url ? v->address : node->own;
-    node->wire = wire_new(node->address, v->connect);
+        address_of_server(node->url, &node->server, node->trust, node->own);
+    node->address = is_url ? node->url : node->own;
+    node->wire = wire_new(node->address, node->connect);
     if (!node->wire)
         return false;
     wire_on_unanswered(node->wire, node_on_command_done);
-    node->next = v->nodes;
-    v->nodes = node;
+    node->next = *list;
+    *list = node;
     return true;
 }
 
@@ -91,16 +102,24 @@ void node_free(struct node *node) {
 
 /* ---- its connection ---- */
 
-void node_send(struct node *node, struct node_user *user, enum aux_command aux, unsigned argc,
+void node_send(struct node *node, struct node_user *user, unsigned serial, unsigned argc,
                const char **argv) {
-    if (wire_send_words(node->wire, (struct pending_reply){.owner = user, .serial = aux}, argc,
-                        argv) &&
-        user)
+    struct pending_reply sent = {.owner = user, .serial = serial};
+    size_t lengths[NODE_MAX_WORDS];
+
+    for (unsigned i = 0; i < argc; i++)
+        lengths[i] = strlen(argv[i]);
+    node->on.sent += serial >= AUX_COUNT;
+    if (wire_send(node->wire, sent, argc, argv, lengths) && user)
         user->unanswered++;
 }
 
+void node_record_script_text(struct node *node, bool group_variant, unsigned script) {
+    node->on.text_nth[group_variant][script] = node->on.sent;
+}
+
 bool node_has_selected_database(const struct node *node) {
-    return node->on.selected || !node->store->address->db;
+    return node->on.selected || !node->url->db;
 }
 
 void node_select_database(struct node *node, struct node_user *user, enum aux_command aux) {
@@ -109,13 +128,51 @@ void node_select_database(struct node *node, struct node_user *user, enum aux_co
 
     if (node_has_selected_database(node))
         return;
-    snprintf(number, sizeof number, "%u", node->store->address->db);
+    snprintf(number, sizeof number, "%u", node->url->db);
     node_send(node, user, aux, 2, select);
 }
 
-void node_end_connection(struct node *node, bool unsure, bool anew) {
+void node_on_open(struct node *node) {
+    node->on = (struct connection_state){.number = wire_connection_id(node->wire)};
+    /* Send SELECT now, because an ACL may confine the user to its database. But a proxy may close
+     * the connection at SELECT, so a server without HELLO gets SELECT only when it is needed. */
+    if (wire_sent_hello(node->wire))
+        node_select_database(node, NULL, AUX_IGNORED);
+}
+
+void node_on_reply(struct node *node, const struct wire_event *event) {
+    if (event->sent.serial >= AUX_COUNT)
+        node->on.answered++;
+    else if (event->reply->type != REDIS_REPLY_ERROR && strcmp(event->sent.command, "SELECT") == 0)
+        node->on.selected = true;
+}
+
+bool node_is_outside_cluster(const struct node *node) {
+    enum server_mode mode = wire_mode(node->wire);
+
+    return node->url->topology != ADDRESS_SENTINEL &&
+           (mode == MODE_STANDALONE || mode == MODE_SENTINEL) &&
+           (*node->announced.host || node->url->topology == ADDRESS_CLUSTER);
+}
+
+bool node_is_wrong_server(const struct node *node) {
+    return node->on.proof.state == PROOF_FAILED || node_is_outside_cluster(node);
+}
+
+void node_mark_silent(struct node *node) {
+    node->on.silent = true;
+}
+
+void node_mark_failed(struct node *node, const struct error *why) {
+    node->failed_ms = clock_now_ms();
+    if (why)
+        node->ended.why = *why;
+}
+
+void node_end_connection(struct node *node, const struct error *why, bool unsure, bool anew) {
     node->ends++;
     node->role_ends += node->on.role_open;
+    node->ended.why = *why;
     node->ended.unsure = unsure;
     node->ended.anew = anew;
     node->ended.had_reply = node->on.answered;
@@ -129,11 +186,14 @@ void node_end_connection(struct node *node, bool unsure, bool anew) {
 void node_disconnect(struct node *node, const struct error *why) {
     if (node->on.silent || why->cause == CAUSE_REPLICA || node_is_wrong_server(node))
         wire_penalize_address(node->wire);
-    node->ended.why = *why;
-    node->ended.why.cause =
-        CAUSE_UNREACHABLE; /* so that the other requests retry instead of failing */
     wire_disconnect(node->wire);
-    node_end_connection(node, true, false);
+    node_end_connection(node, why, true, false);
+    node->ended.why.cause = CAUSE_UNREACHABLE; /* so that the other requests retry, and not fail */
+}
+
+void node_after_fork(struct node *node) {
+    wire_disconnect(node->wire);
+    node->on = (struct connection_state){.number = 0};
 }
 
 int64_t node_last_activity_ms(const struct node *node) {

@@ -119,7 +119,7 @@ static void test_refused_wait(void) {
           "after it, neither INFO nor WAIT is sent");
     for (int i = 0; i < 2; i++) {
         *store->unchecked.text = '\0';
-        valkey_warn_of_refusal(node, "WAIT", "+wait");
+        valkey_warn_of_refusal(node, "WAIT");
         check(matches(store->unchecked.text, i ? "" : "* refuses WAIT, *"),
               i ? "but only once" : "the user is warned");
     }
