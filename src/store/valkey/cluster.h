@@ -1,5 +1,5 @@
 /* cluster.h - helpers for a cluster: computes slots, parses redirections and CLUSTER SLOTS, and
- * decides which nodes vlock may connect to. No I/O. Used by route.c and by doctor.
+ * decides which nodes vlock may connect to. No I/O. Used by the route and by doctor.
  *
  * A cluster announces its own nodes, so the user has not chosen them. With +cluster the user agrees
  * to all of them. A plain URL also follows redirections, because hosted services hand out such

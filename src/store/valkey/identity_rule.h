@@ -1,5 +1,5 @@
 /* identity_rule.h - decides whether a server is the primary that the Sentinels monitor. No I/O and
- * no clock. The store (identity.h) and doctor both follow this rule.
+ * no clock. The store (identity.c) and doctor both follow this rule.
  *
  * The usual proof is the run id, which a Sentinel reads from its primary every 10 s. A failover
  * clears that id but not the timer, so for up to 10 s no Sentinel gives one. Two other proofs cover

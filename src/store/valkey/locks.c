@@ -17,12 +17,10 @@ struct store_lock *valkey_lock_new(struct store *store, const char *key) {
 
     if (!lock)
         return NULL;
-    lock->node = v->route.all[0];
-    node_add_user(lock->node, &lock->user);
-    lock->slot = cluster_slot(key);
-    lock->user.owner = lock->timer.owner = lock->by_key.owner = lock->by_id.owner = lock;
+    route_add_destination(&v->route, &lock->to, key, lock);
+    lock->timer.owner = lock->by_key.owner = lock->by_id.owner = lock;
     lock->by_watched_key.owner = lock->by_slot.owner = lock;
-    lock->by_slot.hash = lock->slot;
+    lock->by_slot.hash = lock->to.slot;
     lock->by_key.hash = lock->by_watched_key.hash = text_hash(key, strlen(key));
     table_add(&v->by_key, &lock->by_key);
     return &lock->base;
@@ -39,8 +37,8 @@ void valkey_watch_key(struct valkey_lock *lock, bool watches) {
 }
 
 void valkey_track_key(struct valkey_lock *lock, enum aux_command aux) {
-    node_track_key(lock->node, &lock->user, aux, lock->base.key);
-    lock->wait.tracked_on = lock->node->on.number;
+    node_track_key(lock->to.node, &lock->to.user, aux, lock->base.key);
+    lock->wait.tracked_on = lock->to.node->on.number;
     valkey_watch_key(lock, true);
 }
 
@@ -81,5 +79,5 @@ void valkey_lock_free(struct store_lock *base) {
     valkey_forget_pause(lock);
     free(lock->deferred.holder);
     free(lock->own.unless);
-    node_release_user(lock->node, &lock->user);
+    node_release_user(lock->to.node, &lock->to.user);
 }

@@ -180,7 +180,6 @@ void node_end_connection(struct node *node, const struct error *why, bool unsure
     if (!node->on.answered || node->on.silent)
         node->failed_ms = clock_now_ms();
     node->on = (struct connection_state){.number = 0};
-    route_forget_slots(node);
 }
 
 void node_disconnect(struct node *node, const struct error *why) {

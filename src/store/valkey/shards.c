@@ -62,18 +62,18 @@ bool valkey_listing_needs_shards(const struct valkey_lock *lock) {
     const struct listing *listing = lock->request.listing;
 
     return lock->request.kind == REQ_LIST && listing->shard && !lock->inflight.shards_asked &&
-           valkey_of(lock)->route.follows && !cluster_has_hash_tag(listing->begins);
+           lock->to.route->follows && !cluster_has_hash_tag(listing->begins);
 }
 
 bool valkey_list_primaries_from_reply(struct valkey_lock *lock, const redisReply *reply) {
     struct shards *shards = calloc(1, sizeof *shards);
     bool read = shards &&
-                cluster_read_slots(reply, lock->node->server.host, record_primary, shards) &&
+                cluster_read_slots(reply, lock->to.node->server.host, record_primary, shards) &&
                 shards->count;
 
     lock->inflight.shards_asked = true;
     if (read) {
-        route_on_slot_map(lock->node, reply);
+        route_on_slot_map(lock->to.route, lock->to.node, reply);
         report_key_per_primary(shards, lock->request.listing);
     }
     free(shards);

@@ -55,7 +55,7 @@ static bool needs_replica_probe(const struct valkey_lock *lock) {
 
     return request->kind == REQ_ACQUIRE && request->job.preempts && request->waits &&
            valkey_of(lock)->connect->min_replicas && !*lock->wait.ticket &&
-           (stages->probed_on != lock->node->on.number ||
+           (stages->probed_on != lock->to.node->on.number ||
             stages->probed_ms < lock->inflight.retry.resume_ms);
 }
 
@@ -125,7 +125,7 @@ static bool advance_stage(struct valkey_lock *lock, struct answer *answer) {
         stages->at = STAGE_WHOLE;
         return true;
     case STAGE_PROBE:
-        stages->probed_on = lock->node->on.number;
+        stages->probed_on = lock->to.node->on.number;
         stages->probed_ms = clock_now_ms();
         stages->at = STAGE_WHOLE;
         return true;

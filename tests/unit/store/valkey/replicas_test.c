@@ -69,7 +69,7 @@ static struct replica_view count_again(struct store_lock *base, int first_ms, in
     start_ms = clock_now_ms();
     valkey_count_replicas(lock, 0);
     run_store(50, &event);
-    return route_replica_view(lock->node);
+    return route_replica_view(&lock->to);
 }
 
 static void test_when_a_replica_was_missed(void) {
@@ -94,21 +94,21 @@ static void test_when_a_replica_was_missed(void) {
 
 static void test_objection_is_remembered(void) {
     struct store_lock *lock = open_lock(SENTINELS, NULL);
-    struct node *node = ((struct valkey_lock *)lock)->node;
+    const struct destination *to = &((struct valkey_lock *)lock)->to;
 
     for (int i = 0; i < 3; i++)
         servers.sentinels[i] = (struct fake_sentinel){.replicas = "0", .silent_ms = 3000};
     succeeds(lock, acquire);
     count_again(lock, 0, GONE);
-    route_confirm_primary(node);
+    route_confirm_primary(to);
     run_store(50, &event);
-    check(route_replica_view(node).known == 2,
+    check(route_replica_view(to).known == 2,
           "a replica that the Sentinels do not know is missed until they confirm the primary");
 }
 
 static void test_refused_wait(void) {
     struct store_lock *lock = open_lock(CLUSTER, &(struct servers){.wait = "-NOPERM no"});
-    struct node *node = ((struct valkey_lock *)lock)->node;
+    struct node *node = ((struct valkey_lock *)lock)->to.node;
 
     stpcpy(store->unchecked.text, "another warning");
     check(succeeds(lock, acquire) && matches(store->unchecked.text, "another warning"),
@@ -119,7 +119,7 @@ static void test_refused_wait(void) {
           "after it, neither INFO nor WAIT is sent");
     for (int i = 0; i < 2; i++) {
         *store->unchecked.text = '\0';
-        valkey_warn_of_refusal(node, "WAIT");
+        valkey_warn_of_refusal((struct valkey *)store, node, "WAIT");
         check(matches(store->unchecked.text, i ? "" : "* refuses WAIT, *"),
               i ? "but only once" : "the user is warned");
     }

@@ -12,7 +12,7 @@ static const struct request acquire = {.kind = REQ_ACQUIRE, .ttl_ms = HOUR_MS},
 static struct store_event event;
 
 static struct node *node_of(const struct store_lock *lock) {
-    return ((const struct valkey_lock *)lock)->node;
+    return ((const struct valkey_lock *)lock)->to.node;
 }
 
 static bool has_grace(const struct node *node) {
@@ -89,7 +89,7 @@ static void test_grace_behind_sentinels(void) {
     check(succeeds(lock, acquire) && !has_grace(node), "the first primary gets no grace");
     for (int i = 0; i < 3; i++)
         servers.sentinels[i].epoch = 1;
-    route_confirm_primary(node);
+    route_confirm_primary(&((struct valkey_lock *)lock)->to);
     run_store(100, &event);
     check(has_grace(node), "its successor does");
     run_store(GRACE_MS, &event);
