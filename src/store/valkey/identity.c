@@ -12,8 +12,7 @@
  * the query, vlock cannot check it, and continues with a warning. Even the real primary counts as a
  * wrong server until its identity is proven. */
 #include "base/clock.h"
-#include "store/valkey/internal.h"
-#include "store/valkey/sentinel.h"
+#include "store/valkey/route_nodes.h"
 #include "wire/server_error.h"
 
 /* After this uptime, the Sentinels would have learnt the run id of a restarted primary. */

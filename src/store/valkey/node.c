@@ -1,11 +1,12 @@
 /* node.c - one server of the store: its connection, and the locks whose requests go there. */
+#include "store/valkey/node.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "conf/address/map.h"
-#include "store/valkey/internal.h"
 
 /* ---- the locks of a node ---- */
 

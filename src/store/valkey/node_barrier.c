@@ -19,7 +19,8 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "store/valkey/internal.h"
+#include "base/text.h"
+#include "store/valkey/node.h"
 #include "wire/server_error.h"
 
 /* The dummy write before WAIT: a PEXPIRE of the fence hash that never shortens its TTL, because the

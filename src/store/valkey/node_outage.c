@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "store/valkey/internal.h"
+#include "store/valkey/node.h"
 
 enum { KNOWN_MS = 1000 }; /* how long a run id is cached */
 

@@ -3,7 +3,8 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "store/valkey/internal.h"
+#include "base/text.h"
+#include "store/valkey/node.h"
 #include "wire/server_error.h"
 
 enum { RETRY_MS = 1000 };

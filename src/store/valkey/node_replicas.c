@@ -1,6 +1,6 @@
 /* node_replicas.c - keeps what a connection has learnt about its server's replicas. */
 #include "base/clock.h"
-#include "store/valkey/internal.h"
+#include "store/valkey/node.h"
 #include "wire/server_error.h"
 
 void node_count_replicas(struct node *node, int64_t max_age_ms) {
