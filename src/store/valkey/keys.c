@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "store/valkey/internal.h"
+#include "store/valkey/lock.h"
 
 /* Chooses the form of the auxiliary key names. The locks `job` and `{job}` get different forms, so
  * that they share no key. */

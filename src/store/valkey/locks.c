@@ -1,4 +1,4 @@
-/* locks.c - makes and frees locks, and keeps the tables and timers that find them. */
+/* locks.c - keeps the tables and timers that find a lock. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,20 +10,24 @@ void valkey_wake_at(struct valkey_lock *lock, int64_t at_ms) {
     timers_set(&valkey_of(lock)->timers, &lock->timer, at_ms);
 }
 
-struct store_lock *valkey_lock_new(struct store *store, const char *key) {
-    struct valkey *v = (struct valkey *)store;
-    struct valkey_lock *lock =
-        timers_reserve(&v->timers, v->store.count + 1) ? calloc(1, sizeof *lock) : NULL;
-
-    if (!lock)
-        return NULL;
+void valkey_lock_init(struct valkey *v, struct valkey_lock *lock, const char *key,
+                      struct inflight *inflight, struct deferred_reply *deferred) {
+    lock->inflight = inflight;
+    lock->deferred = deferred;
     route_add_destination(&v->route, &lock->to, key, lock);
     lock->timer.owner = lock->by_key.owner = lock->by_id.owner = lock;
     lock->by_watched_key.owner = lock->by_slot.owner = lock;
     lock->by_slot.hash = lock->to.slot;
     lock->by_key.hash = lock->by_watched_key.hash = text_hash(key, strlen(key));
     table_add(&v->by_key, &lock->by_key);
-    return &lock->base;
+}
+
+void valkey_set_request(struct valkey_lock *lock, const struct request *request) {
+    lock->request = *request;
+}
+
+void valkey_set_group(struct valkey_lock *lock, const struct group *group) {
+    lock->group = *group;
 }
 
 void valkey_watch_key(struct valkey_lock *lock, bool watches) {
@@ -58,26 +62,16 @@ void valkey_set_waiter_id(struct valkey_lock *lock, const char *id) {
     }
 }
 
-void valkey_cancel(struct store_lock *base) {
-    struct valkey_lock *lock = (struct valkey_lock *)base;
-
-    lock->inflight.state = IDLE;
+void valkey_stop_listening(struct valkey_lock *lock) {
     lock->listens = LISTEN_NONE;
-    valkey_of(lock)->troubled -= lock->troubled;
-    lock->troubled = false;
-    valkey_barrier_drop_answer(lock);
     valkey_wake_at(lock, CLOCK_NEVER);
 }
 
-void valkey_lock_free(struct store_lock *base) {
-    struct valkey_lock *lock = (struct valkey_lock *)base;
-
-    valkey_cancel(base);
+void valkey_lock_release(struct valkey_lock *lock) {
     valkey_set_waiter_id(lock, "");
     valkey_watch_key(lock, false);
     table_remove(&valkey_of(lock)->by_key, &lock->by_key);
     valkey_forget_pause(lock);
-    free(lock->deferred.holder);
     free(lock->own.unless);
     node_release_user(lock->to.node, &lock->to.user);
 }

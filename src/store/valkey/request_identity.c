@@ -22,7 +22,7 @@ static bool needs_holder_token(const struct request *request) {
  * it. */
 static bool may_report_lost_holder(const struct valkey_lock *lock) {
     return lock->to.route->is_likely_primary && lock->request.kind == REQ_ACQUIRE &&
-           lock->request.waits && *lock->wait.ticket && lock->inflight.undo != REQ_RELEASE;
+           lock->request.waits && *lock->wait.ticket && lock->inflight->undo != REQ_RELEASE;
 }
 
 /* Returns true for an acquire that can be undone without harm. Undoing would cost a queued waiter
@@ -66,7 +66,7 @@ bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes) {
     /* This unverified server knows the token only because we have reclaimed the lock there, so its
      * YES must not extend the lease. */
     if (yes && lock->own.is_unproven)
-        return lock->inflight.purpose != PURPOSE_RECLAIM && lock->request.kind != REQ_RELEASE;
+        return lock->inflight->purpose != PURPOSE_RECLAIM && lock->request.kind != REQ_RELEASE;
     if (yes)
         return false; /* only the holder's own server knows the token */
     /* The Sentinels cannot verify a restarted primary at once. If that primary has lost the lock,

@@ -61,7 +61,7 @@ static void report_key_per_primary(struct shards *shards, struct listing *listin
 bool valkey_listing_needs_shards(const struct valkey_lock *lock) {
     const struct listing *listing = lock->request.listing;
 
-    return lock->request.kind == REQ_LIST && listing->shard && !lock->inflight.shards_asked &&
+    return lock->request.kind == REQ_LIST && listing->shard && !lock->inflight->shards_asked &&
            lock->to.route->follows && !cluster_has_hash_tag(listing->begins);
 }
 
@@ -71,7 +71,7 @@ bool valkey_list_primaries_from_reply(struct valkey_lock *lock, const redisReply
                 cluster_read_slots(reply, lock->to.node->server.host, record_primary, shards) &&
                 shards->count;
 
-    lock->inflight.shards_asked = true;
+    lock->inflight->shards_asked = true;
     if (read) {
         route_on_slot_map(lock->to.route, lock->to.node, reply);
         report_key_per_primary(shards, lock->request.listing);

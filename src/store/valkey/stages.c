@@ -41,8 +41,8 @@ static bool needs_failure_pause_stage(const struct valkey_lock *lock) {
     bool has_acquired = request->id && strcmp(request->id, lock->own.id) == 0;
     bool checks = request->kind == REQ_PEEK && request->token && !request->peek.waiters;
 
-    return (is_renew_or_reset(request) || checks) && lock->inflight.retry.fewer_keys &&
-           !lock->inflight.stages.knows_armed && !*lock->group.marker &&
+    return (is_renew_or_reset(request) || checks) && lock->inflight->retry.fewer_keys &&
+           !lock->inflight->stages.knows_armed && !*lock->group.marker &&
            (!has_acquired || lock->own.unless);
 }
 
@@ -51,16 +51,16 @@ static bool needs_failure_pause_stage(const struct valkey_lock *lock) {
  * until the request backs off or reconnects. */
 static bool needs_replica_probe(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
-    const struct stages *stages = &lock->inflight.stages;
+    const struct stages *stages = &lock->inflight->stages;
 
     return request->kind == REQ_ACQUIRE && request->job.preempts && request->waits &&
            valkey_of(lock)->connect->min_replicas && !*lock->wait.ticket &&
            (stages->probed_on != lock->to.node->on.number ||
-            stages->probed_ms < lock->inflight.retry.resume_ms);
+            stages->probed_ms < lock->inflight->retry.resume_ms);
 }
 
 void valkey_choose_next_script_stage(struct valkey_lock *lock) {
-    struct inflight *inflight = &lock->inflight;
+    struct inflight *inflight = lock->inflight;
 
     if (inflight->purpose != PURPOSE_REQUEST)
         return;
@@ -76,14 +76,15 @@ void valkey_choose_next_script_stage(struct valkey_lock *lock) {
 }
 
 bool valkey_stage_found_shared_lock(const struct valkey_lock *lock) {
-    return is_renew_or_reset(&lock->request) && lock->inflight.stages.at == STAGE_WHOLE &&
-           lock->inflight.keys == 1 && *lock->group.marker;
+    return is_renew_or_reset(&lock->request) && lock->inflight->stages.at == STAGE_WHOLE &&
+           lock->inflight->keys == 1 && *lock->group.marker;
 }
 
 static void save_share_for_last_stage(struct valkey_lock *lock, const struct answer *answer) {
-    struct stages *stages = &lock->inflight.stages;
+    struct stages *stages = &lock->inflight->stages;
 
     stages->group = lock->group;
+    stages->group.unchanged = false; /* STAGE_MARKER may write NAME */
     stages->fence = answer->fence;
     stages->since_ms = answer->grant.since_ms;
     stages->holding = answer->holding;
@@ -93,10 +94,9 @@ static void save_share_for_last_stage(struct valkey_lock *lock, const struct ans
 }
 
 static void fill_answer_from_stages(struct valkey_lock *lock, struct answer *answer) {
-    const struct stages *stages = &lock->inflight.stages;
+    const struct stages *stages = &lock->inflight->stages;
 
-    lock->group = stages->group;
-    lock->group.unchanged = false;
+    valkey_set_group(lock, &stages->group);
     answer->asked_ms = stages->asked_ms;
     answer->ttl_ms = stages->ttl_ms;
     answer->fence = stages->fence;
@@ -111,11 +111,11 @@ static void fill_answer_from_stages(struct valkey_lock *lock, struct answer *ans
 
 /* Returns true if another stage follows the one that was answered DONE. */
 static bool advance_stage(struct valkey_lock *lock, struct answer *answer) {
-    struct stages *stages = &lock->inflight.stages;
+    struct stages *stages = &lock->inflight->stages;
 
     switch (stages->at) {
     case STAGE_WHOLE:
-        if (stages->armed_ms && lock->inflight.keys == 1) /* the lease counts from STAGE_ARMED */
+        if (stages->armed_ms && lock->inflight->keys == 1) /* the lease counts from STAGE_ARMED */
             answer->asked_ms = stages->asked_ms;
         break;
     case STAGE_ARMED:
@@ -146,7 +146,7 @@ static bool advance_stage(struct valkey_lock *lock, struct answer *answer) {
 }
 
 bool valkey_stage_advance(struct valkey_lock *lock, struct store_event *out) {
-    struct inflight *inflight = &lock->inflight;
+    struct inflight *inflight = lock->inflight;
     bool is_unarmed =
         inflight->stages.at == STAGE_ARMED && out->outcome == LOST && !*out->answer.holder;
 

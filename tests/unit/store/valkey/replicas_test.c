@@ -161,7 +161,7 @@ static void test_which_renewals_always_write(void) {
                                          .token = "ours",
                                          .id = cases[i].id,
                                          .ttl_ms = HOUR_MS};
-        lock->inflight.stages.at = STAGE_MARKER;
+        lock->inflight->stages.at = STAGE_MARKER;
         valkey_write_arguments(lock, PROLONG, &args);
         check(matches(args.all[ARG_HOW - 1], "*touch*") == cases[i].writes, "%s", cases[i].title);
     }
