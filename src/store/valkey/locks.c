@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "store/valkey/internal.h"
+#include "store/valkey/lock.h"
 
 void valkey_wake_at(struct valkey_lock *lock, int64_t at_ms) {
     timers_set(&valkey_of(lock)->timers, &lock->timer, at_ms);

@@ -6,7 +6,7 @@
  * check, because no other server knows the token, unless the holder has reclaimed its lock there
  * (reclaim.c).
  */
-#include "store/valkey/internal.h"
+#include "store/valkey/attempt.h"
 
 /* Returns true if only the holder's own server can answer the request with YES. */
 static bool needs_holder_token(const struct request *request) {

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "store/valkey/internal.h"
+#include "store/valkey/script.h"
 
 /* Every slot has a numeric hash tag below this. If the key prefix contains a brace, the tags map to
  * slots at random, and the search may miss a primary that has only one or two slots. */

@@ -27,7 +27,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "store/valkey/internal.h"
+#include "store/valkey/script.h"
 
 static bool is_renew_or_reset(const struct request *request) {
     return request->kind == REQ_RENEW || request->kind == REQ_RESET;

@@ -13,7 +13,8 @@
 
 #include "base/clock.h"
 #include "still_clock.h"
-#include "store/valkey/internal.h"
+#include "store/valkey/attempt.h"
+#include "store/valkey/script.h"
 
 enum { TICK_MS = 10, MOST_COMMANDS = 64 };
 
