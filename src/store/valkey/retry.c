@@ -28,6 +28,15 @@ void retry_begin(struct retry *retry, int64_t budget_ms, int64_t now_ms) {
         retry->give_up_ms = clock_earlier(retry->deadline_ms, clock_after(now_ms, budget_ms));
 }
 
+void retry_begin_stage(struct retry *retry) {
+    retry->asking = false; /* the next key may still be on the source node */
+    retry->hops = 0;
+}
+
+void retry_note_possible_run(struct retry *retry) {
+    retry->again = true;
+}
+
 void retry_ensure_withdrawal_time(struct retry *retry, int64_t now_ms) {
     if (retry->kind == RETRY_WITHDRAWAL && retry->give_up_ms < now_ms + RETRY_LAST_WORD_MS)
         retry->give_up_ms = now_ms + RETRY_LAST_WORD_MS;

@@ -154,7 +154,6 @@ bool valkey_stage_advance(struct valkey_lock *lock, struct store_event *out) {
         inflight->stages.at = STAGE_SHARES;
     else if ((out->outcome != DONE && !is_unarmed) || !advance_stage(lock, &out->answer))
         return false;
-    inflight->retry.asking = false; /* the next key may still be on the source node */
-    inflight->retry.hops = 0;
+    retry_begin_stage(&inflight->retry);
     return true;
 }
