@@ -58,6 +58,7 @@ static struct {
      * dots stand for repetitions. Commands that only identify a server are left out. */
     char sent[TEXT_BYTES], last[64];
     char log[TEXT_BYTES], stalls[TEXT_BYTES]; /* the lines for `wire_log` and for `on_stall` */
+    bool was_touched;                         /* see struct command */
     struct error first_error;                 /* why the first attempt has failed, or empty */
 } seen;
 
@@ -76,6 +77,7 @@ static inline bool matches(const char *text, const char *pattern) {
 
 static inline void forget_seen(void) {
     *seen.sent = *seen.last = *seen.log = *seen.stalls = *seen.first_error.text = '\0';
+    seen.was_touched = false;
 }
 
 /* ---- replies ---- */
@@ -228,6 +230,7 @@ static enum server_mode fake_mode(const struct wire *wire) {
 static void fake_receive(const struct wire *wire, const struct command *command) {
     const char *text = command->text;
 
+    seen.was_touched = seen.was_touched || command->touches;
     if (strcmp(text, "INFO") == 0 || text_begins(text, "CLUSTER") ||
         (sentinel_at(wire) &&
          (port_of(wire) != FIRST_SENTINEL || !text_begins(text, "SENTINEL MASTER"))))

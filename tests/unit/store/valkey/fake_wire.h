@@ -21,6 +21,7 @@ enum { TICK_MS = 10, MOST_COMMANDS = 64 };
 struct command {
     struct pending_reply sent;
     bool is_script;
+    bool touches;  /* it is a stage of prolong.lua that must write the key */
     char text[64]; /* its words; for the script of a request, its name; for a dummy write, TOUCH */
     int64_t sent_ms;
 };
@@ -100,6 +101,8 @@ bool wire_send_words(struct wire *wire, struct pending_reply sent, unsigned argc
         abort();
     command.sent.command = argv[0];
     command.is_script = sent.owner && text_begins(argv[0], "EVAL");
+    for (unsigned i = 3; command.is_script && i < argc; i++)
+        command.touches = command.touches || strstr(argv[i], "touch");
     if (command.is_script)
         stpcpy(text, valkey_script_name(lock_of(sent.owner)));
     else if (text_begins(argv[0], "EVAL"))

@@ -152,18 +152,20 @@ static void test_which_renewals_always_write(void) {
                  {"unless it comes from another process than the holder", SERVER, NULL, REQ_RENEW,
                   true},
                  {"or is a reset", SERVER, "1", REQ_RESET, true}};
-    static struct arguments args;
 
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        struct valkey_lock *lock = (struct valkey_lock *)open_lock(cases[i].url, NULL);
+        struct store_lock *lock =
+            open_lock(cases[i].url, &(struct servers){.script = "-TRYAGAIN now"});
+        struct request request = {.kind = cases[i].kind,
+                                  .token = "ours",
+                                  .id = cases[i].id,
+                                  .ttl_ms = HOUR_MS,
+                                  .retry.patient = true};
 
-        lock->request = (struct request){.kind = cases[i].kind,
-                                         .token = "ours",
-                                         .id = cases[i].id,
-                                         .ttl_ms = HOUR_MS};
-        lock->inflight->stages.at = STAGE_MARKER;
-        valkey_write_arguments(lock, PROLONG, &args);
-        check(matches(args.all[ARG_HOW - 1], "*touch*") == cases[i].writes, "%s", cases[i].title);
+        store_begin(lock, &request, clock_now_ms() + TIMEOUT_MS);
+        run_store(TIMEOUT_MS, &event);
+        check(seen.was_touched == cases[i].writes && strstr(seen.log, "> EVALSHA prolong"), "%s",
+              cases[i].title);
     }
 }
 
