@@ -78,11 +78,11 @@ SUITES = [
     (r"store/quorum/|(register|member|copy)\.lua", "quorum-rules contract@quorum quorum repair"),
     (r"(peek|queue|waiters)\.lua", "waiter-entries group-views@valkey formats contract@valkey wakeup"),
     (r"(history|latest|reclaim)\.lua", "serial-lifetime reclaim history@valkey forget@valkey preempt"),
-    (r"(release|result)\.lua|valkey/terms", "unless-done@valkey contract@valkey results"),
+    (r"(release|result)\.lua|valkey/request/terms", "unless-done@valkey contract@valkey results"),
     (r"stop\.lua", "stop@valkey leftovers"),
     (r"(state|prelude|confirm)\.lua", "contract@valkey serial-lifetime plain-replicas formats outages failovers"),
     (r"losses\.lua", "losses"),
-    (r"store/valkey/(barrier|replica|sentinel)",
+    (r"store/valkey/.*(barrier|replica|sentinel|primary)",
      "plain-replicas stalled-replicas replicas demoted-primary sentinel failovers"),
     (r"store/valkey/", "contract@valkey serial-lifetime stalled-replicas troubled-hosts refusing-nodes "
                        "endless-hand-off sentinel-grace reclaim history@valkey"),

@@ -44,7 +44,7 @@
 #include "cli/doctor/checks.h"
 #include "cli/view/lock_scan.h"
 #include "proc/interrupt.h"
-#include "store/valkey/cluster.h"
+#include "store/valkey/rules/cluster.h"
 
 struct config;
 struct sentinel;

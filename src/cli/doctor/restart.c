@@ -1,5 +1,5 @@
 /* restart.c - reports whether running jobs keep their locks when the server restarts without its
- * data. store/valkey/reclaim.c has the mechanism.
+ * data. store/valkey/lock/reclaim.c has the mechanism.
  *
  * A setting that the user has chosen passes, with a note. */
 #include "base/duration.h"

@@ -13,8 +13,8 @@
 
 #include "base/clock.h"
 #include "still_clock.h"
-#include "store/valkey/attempt.h"
-#include "store/valkey/script.h"
+#include "store/valkey/request/attempt.h"
+#include "store/valkey/request/script.h"
 
 enum { TICK_MS = 10, MOST_COMMANDS = 64 };
 

@@ -1,0 +1,165 @@
+/* replica_rule.c - decides when a write counts: see replica_rule.h. */
+#include "store/valkey/rules/replica_rule.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/text.h"
+
+/* Returns the value after `name` in the line that begins at `line`, or NULL. */
+static const char *find_field(const char *line, const char *name) {
+    const char *at = memmem(line, strcspn(line, "\r\n"), name, strlen(name));
+
+    return at ? at + strlen(name) : NULL;
+}
+
+/* Returns the offset in a line "slaveN:..." of INFO if that replica is in sync, and otherwise 0.
+ * A replica that still loads a full sync is online, but has the offset 0. So has a client that only
+ * copies the replication stream. Kvrocks shows no state, and its `lag` counts writes, not
+ * seconds. */
+static int64_t offset_if_in_sync(const char *line) {
+    const char *state = find_field(line, ",state="), *offset = find_field(line, ",offset=");
+    const char *lag = find_field(line, ",lag=");
+
+    if (!offset || !lag)
+        return 0;
+    if (state &&
+        (!text_begins(state, "online,") || strtoll(lag, NULL, 10) >= REPLICA_STALL_MS / 1000))
+        return 0;
+    return strtoll(offset, NULL, 10);
+}
+
+struct replication replica_parse_info(const char *info) {
+    static const char own[] = "master_repl_offset:";
+    const char *at = strstr(info, own);
+    struct replication found = {.primary_offset = at ? strtoll(at + strlen(own), NULL, 10) : 0};
+
+    if (strstr(info, "role:slave")) /* it was demoted, and its replicas copy another primary */
+        return (struct replication){0};
+    found.stops_if_cut_off = strstr(info, "min_slaves_good_slaves:") != NULL;
+    for (at = strstr(info, "\nslave"); at; at = strstr(at + 1, "\nslave")) {
+        int64_t offset = offset_if_in_sync(at + 1);
+
+        if (offset <= 0)
+            continue;
+        if (!found.in_sync++ || offset < found.slowest_offset)
+            found.slowest_offset = offset;
+        if (offset > found.fastest_offset)
+            found.fastest_offset = offset;
+    }
+    return found;
+}
+
+unsigned replica_count_needed(const struct replica_write *write, const struct replica_view *view) {
+    return write->min_replicas ? write->min_replicas : view->info.in_sync;
+}
+
+/* Returns how many replicas are known to have the write. */
+static unsigned count_copies(const struct replica_write *write, const struct replica_view *view) {
+    if (write->offset && view->info.slowest_offset >= write->offset)
+        return view->info.in_sync;
+    if (write->offset && view->info.fastest_offset >= write->offset && !write->acknowledged)
+        return 1;
+    return write->acknowledged;
+}
+
+static int64_t waits_since_ms(const struct replica_write *write) {
+    return write->stalled_since_ms ? write->stalled_since_ms : write->written_ms;
+}
+
+int64_t replica_patience_ends_ms(const struct replica_write *write) {
+    int64_t since_ms = waits_since_ms(write);
+    int64_t span_ms = clock_earlier(REPLICA_STALL_MS, (write->deadline_ms - since_ms) / 3 * 2);
+
+    if (write->is_grant) /* no work depends on it yet */
+        return since_ms + REPLICA_STALL_MS;
+    if (write->is_ending)
+        return since_ms;
+    if (write->writes_once)
+        span_ms = clock_earlier(span_ms, (write->expires_ms - since_ms) / 3);
+    return since_ms + span_ms;
+}
+
+/* Returns true if the request may go on waiting. It begins to wait only if enough time is left for
+ * another attempt. In a process with many locks, attempts are slow, because the WAIT for one lock
+ * blocks the others. */
+static bool may_keep_waiting(const struct replica_write *write, int64_t now_ms) {
+    return now_ms < replica_patience_ends_ms(write) &&
+           (write->watched_ms || now_ms + 2 * (now_ms - write->written_ms) < write->deadline_ms);
+}
+
+/* Returns true if a write whose replicas were watched can no longer count. */
+static bool must_write_again(const struct replica_write *write, const struct replica_view *view,
+                             int64_t now_ms) {
+    if (view->missed_ms > write->waited_ms) /* the lost replica may have been promoted */
+        return true;
+    if (now_ms - write->written_ms >= (write->expires_ms - write->written_ms) / 3)
+        return true; /* the lease is due for its renewal */
+    /* Without Sentinels, only a new write shows that the primary still serves. */
+    return !view->has_sentinels && !may_keep_waiting(write, now_ms);
+}
+
+/* Returns true if a confirmation by the Sentinels may replace the acknowledgement of a stalled
+ * replica, even before replica_patience_ends_ms(). */
+static bool may_rely_on_sentinels(const struct replica_write *write,
+                                  const struct replica_view *view, int64_t now_ms) {
+    return view->has_sentinels && (count_copies(write, view) || write->is_plain_release) &&
+           now_ms >= waits_since_ms(write) + SENTINEL_NOTICE_MS;
+}
+
+static int64_t later(int64_t a_ms, int64_t b_ms) {
+    return a_ms > b_ms ? a_ms : b_ms;
+}
+
+/* Returns the earliest time at which a query of the Sentinels may have begun, if its answer is to
+ * count for this write. */
+static int64_t earliest_check_ms(const struct replica_write *write, const struct replica_view *view,
+                                 int64_t now_ms) {
+    int64_t earliest_ms =
+        later(later(view->missed_ms, write->watched_ms), write->written_ms - REPLICA_FRESH_MS);
+
+    if (count_copies(write, view) >= view->info.in_sync)
+        return earliest_ms;
+    if (may_keep_waiting(write, now_ms))
+        earliest_ms = later(earliest_ms, waits_since_ms(write) + SENTINEL_NOTICE_MS);
+    return later(earliest_ms, write->waited_ms);
+}
+
+static bool may_be_from_replaced_primary(const struct replica_write *write,
+                                         const struct replica_view *view, int64_t now_ms) {
+    return !view->has_sentinels && !write->acknowledged && !write->stalled_since_ms &&
+           now_ms - write->written_ms >= REPLICA_LATE_MS;
+}
+
+enum replica_step replica_next_step(const struct replica_write *write,
+                                    const struct replica_view *view, int64_t now_ms) {
+    unsigned needed = replica_count_needed(write, view), copies = count_copies(write, view);
+    bool is_stalled = copies < needed, is_patient = may_keep_waiting(write, now_ms);
+    enum replica_step again = write->is_ending ? REPLICA_GIVE_UP : REPLICA_REPEAT;
+
+    if (write->min_replicas && !write->waited_ms)
+        return REPLICA_WAIT;
+    if (write->min_replicas)
+        return write->acknowledged < needed ? REPLICA_REPEAT : REPLICA_ACCEPT;
+    if (view->refuses_wait)
+        return REPLICA_ACCEPT;
+    if (!view->counted_ms || view->counted_ms < write->written_ms - 2 * (int64_t)REPLICA_FRESH_MS)
+        return REPLICA_COUNT;
+    if (needed && !write->waited_ms)
+        return REPLICA_WAIT;
+    if (write->watched_ms && must_write_again(write, view, now_ms))
+        return REPLICA_REPEAT;
+    if (is_stalled && is_patient && !may_rely_on_sentinels(write, view, now_ms))
+        return write->is_ending ? REPLICA_GIVE_UP : REPLICA_WATCH;
+    if (may_be_from_replaced_primary(write, view, now_ms) && is_patient)
+        return again;
+    if (!view->has_sentinels || (!is_stalled && copies >= view->known && !view->is_failing_over))
+        return REPLICA_ACCEPT;
+    if (view->check.asked_ms < earliest_check_ms(write, view, now_ms))
+        return REPLICA_CONFIRM;
+    /* A Sentinel may try in vain to fail over for as long as it cannot reach the primary. */
+    if (view->check.result == CHECK_DISPUTED && !is_patient)
+        return REPLICA_ACCEPT;
+    return view->check.result == CHECK_CONFIRMED ? REPLICA_ACCEPT : again;
+}
