@@ -12,6 +12,7 @@
 #include "lock/last_result.h"
 #include "lock/lock_poll.h"
 #include "supervise/success.h"
+#include "supervise/verdict.h"
 
 void cleanup_warn_not_released(const struct messages *of_run, const struct lock *lock,
                                const char *reason) {
@@ -206,16 +207,21 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_stat
     withdraw_pending_acquires(cleanup, state);
 }
 
-/* Sets the result of the run. If the command had already ended, its own result counts. Otherwise
- * the run is "lost" if the guard missed its watchdog deadline, and "stopped" if something else
- * killed the guard. */
+/* Sets the result of a run that the guard has not finished. No option bears on it. */
+static void set_result(struct run_end *end, struct run_facts facts) {
+    struct verdict verdict = verdict_decide(&facts, &(struct run_options){.once = false});
+
+    last_result_set_end(end, verdict.outcome, verdict.status);
+}
+
+/* The guard's result counts, unless it was not final and the guard has then missed its deadline. */
 static void set_run_result(struct run_end *end, const struct guard_state *state) {
     if (state->tree_gone || (state->status_known && !state->overdue))
         last_result_set_end(end, state->outcome, state->status);
-    else if (state->overdue)
-        last_result_set_end(end, "lost", EXIT_NOT_OWNED);
     else
-        last_result_set_end(end, "stopped", EXIT_SIGNAL_BASE + state->killed_by);
+        set_result(end,
+                   (struct run_facts){.is_lost = state->overdue,
+                                      .killed_guard_status = EXIT_SIGNAL_BASE + state->killed_by});
 }
 
 /* Warns that the guard was killed, and says whether the whole command could be stopped. */
@@ -269,7 +275,7 @@ static const struct lock *decide_result_and_release(const struct cleanup *cleanu
         lost = set_find_lost_sync(cleanup->locks, cleanup->loop,
                                   connect_deadline_ms(cleanup->connect), why);
     if (lost)
-        last_result_set_end(recorded, "lost", EXIT_NOT_OWNED);
+        set_result(recorded, (struct run_facts){.is_lost = true});
     end = *recorded;
     if (lost)
         set_adjust_result_after_loss(cleanup->locks, recorded, &hold_until);

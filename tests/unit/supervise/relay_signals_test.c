@@ -130,7 +130,7 @@ static const struct {
 };
 
 static void test_ends(void) {
-    struct command_end end = {.status = 0};
+    struct run_facts end = {.status = 0};
 
     for (size_t i = 0; i < ROWS(ends); i++) {
         begin(0);
@@ -147,7 +147,7 @@ static void test_ends(void) {
 
 static void test_time_since_reload(void) {
     static const int signals[][2] = {{SIGHUP, SIGQUIT}, {SIGQUIT, SIGHUP}};
-    struct command_end end = {.status = 0};
+    struct run_facts end = {.status = 0};
 
     for (size_t i = 0; i < ROWS(signals); i++) {
         begin(0);
@@ -260,7 +260,7 @@ static void test_release(void) {
         ask(orphan, CHANGE_TRAITS, IGNORES_HUP);
         relay_begin_release(&relay);
         check(relay.has_targets && relay.is_for_release &&
-                  relay_cancel_came_ms(&relay, &(struct command_end){.status = 0}) == origin_ms,
+                  relay_cancel_came_ms(&relay, &(struct run_facts){.status = 0}) == origin_ms,
               "a release counts as a cancel");
         receive(rows[i].further_signal);
         end_process(command.pid);
