@@ -1,9 +1,10 @@
-/* internal.h - what the files that implement supervise.h share.
+/* internal.h - what the files that implement supervise.h share. Each calls only those below it.
  *
- *   supervise.c      the loop, the command's end, and what it has left
+ *   supervise.c      the loop, signals, and the stop of what the command has left
+ *   step_request.c   the stop of a step whose script gives up the lock
  *   loss.c           the lease: renewals, and what a lost lock means for the command
  *   stop.c           the tree: --signal and SIGKILL, and the watchdog's deadline for them
- *   step_request.c   the stop of a step whose script gives up the lock */
+ *   reap.c           the command's end, and which processes are left */
 #ifndef VLOCK_SUPERVISE_INTERNAL_H
 #define VLOCK_SUPERVISE_INTERNAL_H
 
@@ -33,7 +34,7 @@ static inline int64_t now_plus_kill_after_ms(const struct supervised *s) {
     return clock_after(clock_now_ms(), s->options->kill_after_ms);
 }
 
-/* ---- supervise.c ---- */
+/* ---- reap.c ---- */
 
 /* Returns true while we wait for the command, or for the processes that it has left. */
 bool supervised_is_working(const struct supervised *s);
@@ -91,9 +92,6 @@ int64_t stop_next_action_at_ms(const struct supervised *s);
 /* Kills all processes because the main process was killed. Also prints the warning, as no other
  * process is left to do so. */
 void stop_for_dead_main_process(struct supervised *s);
-
-/* Returns true if we have sent the command this signal in order to stop it. */
-bool stop_has_sent(const struct supervised *s, int signo);
 
 /* Returns true if the lock is kept for a process that cannot be killed. */
 bool stop_keeps_lock_while_stuck(const struct supervised *s);
