@@ -30,6 +30,10 @@ bool guard_is_orphan(const struct guard *guard) {
     return getppid() != guard->main_pid;
 }
 
+bool guard_is_sent_by_main_process(const struct guard *guard, const struct signalfd_siginfo *info) {
+    return info->ssi_pid == (uint32_t)guard->main_pid;
+}
+
 struct guard_state *guard_state(const struct guard *guard) {
     return &guard->shared->state;
 }

@@ -242,10 +242,6 @@ static void record_suppressed_signal(struct guard *guard, const struct signal_re
 
 /* ---- for the loop of the guard ---- */
 
-bool guard_is_sent_by_main_process(const struct guard *guard, const struct signalfd_siginfo *info) {
-    return info->ssi_pid == (uint32_t)guard->main_pid;
-}
-
 void guard_record_signal(struct guard *guard, const struct signalfd_siginfo *info) {
     pid_t sender = (pid_t)info->ssi_pid;
     unsigned signo = info->ssi_signo;
