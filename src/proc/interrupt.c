@@ -21,17 +21,3 @@ int interrupt_status(const struct interrupt *interrupt, const struct loop *loop)
         return EXIT_SIGNAL_BASE + interrupt->signo;
     return loop->output_gone ? EXIT_SIGNAL_BASE + SIGPIPE : EXIT_BUG;
 }
-
-int interrupt_reraise_sigint(int status, const struct startup_state *startup,
-                             const struct loop *loop) {
-    struct sigaction normal = {.sa_handler = SIG_DFL};
-    sigset_t mask = loop->saved_mask;
-
-    if (status != EXIT_SIGNAL_BASE + SIGINT)
-        return status;
-    sigaction(SIGINT, &normal, NULL);
-    sigdelset(&mask, SIGINT);
-    raise(SIGINT); /* pending until the next line unblocks it */
-    child_restore_startup_state(startup, &mask);
-    return status;
-}

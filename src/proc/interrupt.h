@@ -9,7 +9,6 @@
 #include <sys/signalfd.h>
 
 #include "base/loop.h"
-#include "proc/child/child.h"
 
 struct interrupt {
     int signo; /* the signal that ended the wait, or 0 if no signal did */
@@ -22,10 +21,5 @@ bool interrupt_on_signal(void *arg, const struct signalfd_siginfo *info);
 /* Returns the exit status for an interrupted wait: 128 plus the number of the signal, which is
  * SIGPIPE if the reader of the output has gone. */
 int interrupt_status(const struct interrupt *interrupt, const struct loop *loop);
-
-/* If `status` says that SIGINT ended the wait, dies of SIGINT, so that the script around vlock
- * stops, too. Returns `status` otherwise, and for PID 1, which cannot die of it. */
-int interrupt_reraise_sigint(int status, const struct startup_state *startup,
-                             const struct loop *loop);
 
 #endif

@@ -34,7 +34,7 @@ nothing() {
     sh tests/project/includes.sh
 }
 
-# A module is a folder; in proc, with its subfolders.
+# A module is a folder.
 # The table of commands points to `help` and `completion`, which read it. It calls neither: main does.
 # Likewise the table in store.c points to each kind of store, which may use store.h.
 @test "calls between modules point one way" {
@@ -42,7 +42,6 @@ nothing() {
     cd "${VLOCK_BIN%/*}/CMakeFiles/vlock_core.dir/src"
     nm -A -g -P $(find . -name '*.o') | awk '
         { sub(/\/[^\/]*$/, "", $1) }
-        $1 ~ /^\.\/proc\// { split($1, part, "/"); $1 = "./" part[2] }
         $3 != "U" { home[$2] = $1; next }
         $2 !~ /^(cmd_|store_(valkey|local|quorum)$)/ { user[NR] = $1; used[NR] = $2 }
         END { for (i in used) if (used[i] in home) print user[i], home[used[i]] }' >"$BATS_TEST_TMPDIR/calls"

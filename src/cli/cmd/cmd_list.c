@@ -433,7 +433,7 @@ int cmd_list(const struct options *options, const struct startup_state *found) {
     if (outcome == DONE && searched == STOPPED) {
         status = interrupt_status(&f.interrupt, &f.ctx.loop);
         context_close(&f.ctx);
-        return interrupt_reraise_sigint(status, found, &f.ctx.loop);
+        return child_reraise_sigint(status, found, &f.ctx.loop);
     }
     status = context_end(&f.ctx, outcome, &why);
     return status ? status : f.status;

@@ -73,6 +73,6 @@ int cmd_session(const struct options *options, const struct startup_state *found
     status = session_serve(&settings, &interrupt.signo);
     context_close(&ctx);
     return interrupt.signo
-               ? interrupt_reraise_sigint(interrupt_status(&interrupt, &ctx.loop), found, &ctx.loop)
+               ? child_reraise_sigint(interrupt_status(&interrupt, &ctx.loop), found, &ctx.loop)
                : status;
 }

@@ -62,7 +62,7 @@ int end_interruptible_command(struct context *ctx, struct interrupt *interrupt,
     if (outcome != STOPPED)
         return context_end(ctx, outcome, why);
     status = interrupt_status(interrupt, &ctx->loop);
-    interrupt_reraise_sigint(status, ctx->found, &ctx->loop);
+    child_reraise_sigint(status, ctx->found, &ctx->loop);
     context_close(ctx);
     return status;
 }

@@ -317,6 +317,19 @@ void child_reraise(int signo) {
     sigprocmask(SIG_UNBLOCK, &only, NULL);
 }
 
+int child_reraise_sigint(int status, const struct startup_state *startup, const struct loop *loop) {
+    struct sigaction normal = {.sa_handler = SIG_DFL};
+    sigset_t mask = loop->saved_mask;
+
+    if (status != EXIT_SIGNAL_BASE + SIGINT)
+        return status;
+    sigaction(SIGINT, &normal, NULL);
+    sigdelset(&mask, SIGINT);
+    raise(SIGINT); /* pending until the next line unblocks it */
+    child_restore_startup_state(startup, &mask);
+    return status;
+}
+
 int child_end_signal(const struct child *child) {
     return WIFSIGNALED(child->status) ? WTERMSIG(child->status) : 0;
 }

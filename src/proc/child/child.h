@@ -13,6 +13,7 @@
 #include <sys/resource.h>
 #include <sys/types.h>
 
+#include "base/loop.h"
 #include "base/outcome.h"
 #include "proc/title.h"
 
@@ -106,6 +107,10 @@ int child_exit_status(const struct child *child);
  * make, xargs, shells and systemd all distinguish death by a signal from the status 128+N. In PID
  * 1, this function returns. */
 void child_reraise(int signo);
+
+/* If `status` says that SIGINT ended a wait, dies of SIGINT, so that the script around vlock
+ * stops, too. Returns `status` otherwise, and for PID 1, which cannot die of it. */
+int child_reraise_sigint(int status, const struct startup_state *startup, const struct loop *loop);
 
 /* Returns the signal that ended the command, or 0. */
 int child_end_signal(const struct child *child);
