@@ -2,7 +2,6 @@
 #include "proc/interrupt.h"
 
 #include <signal.h>
-#include <stddef.h>
 
 #include "base/exits.h"
 

@@ -207,21 +207,16 @@ static void release_locks(const struct cleanup *cleanup, const struct guard_stat
     withdraw_pending_acquires(cleanup, state);
 }
 
-/* Sets the result of a run that the guard has not finished. No option bears on it. */
-static void set_result(struct run_end *end, struct run_facts facts) {
-    struct verdict verdict = verdict_decide(&facts, &(struct run_options){.once = false});
+/* Sets the result of the run. The guard's own counts if it is final, or if the lock has been safe
+ * since. `is_lost`: the main process has found a lost lock. */
+static void set_run_result(struct run_end *end, const struct guard_state *state, bool is_lost) {
+    const struct run_facts facts = {.is_lost = is_lost || state->overdue,
+                                    .killed_guard_status = EXIT_SIGNAL_BASE + state->killed_by};
+    struct verdict verdict = {.outcome = state->outcome, .status = state->status};
 
+    if (!state->tree_gone && (!state->status_known || facts.is_lost))
+        verdict = verdict_decide(&facts, &(struct run_options){0}); /* no option matters here */
     last_result_set_end(end, verdict.outcome, verdict.status);
-}
-
-/* The guard's result counts, unless it was not final and the guard has then missed its deadline. */
-static void set_run_result(struct run_end *end, const struct guard_state *state) {
-    if (state->tree_gone || (state->status_known && !state->overdue))
-        last_result_set_end(end, state->outcome, state->status);
-    else
-        set_result(end,
-                   (struct run_facts){.is_lost = state->overdue,
-                                      .killed_guard_status = EXIT_SIGNAL_BASE + state->killed_by});
 }
 
 /* Warns that the guard was killed, and says whether the whole command could be stopped. */
@@ -275,7 +270,7 @@ static const struct lock *decide_result_and_release(const struct cleanup *cleanu
         lost = set_find_lost_sync(cleanup->locks, cleanup->loop,
                                   connect_deadline_ms(cleanup->connect), why);
     if (lost)
-        set_result(recorded, (struct run_facts){.is_lost = true});
+        set_run_result(recorded, state, true);
     end = *recorded;
     if (lost)
         set_adjust_result_after_loss(cleanup->locks, recorded, &hold_until);
@@ -293,7 +288,7 @@ void cleanup_after_guard_killed(const struct cleanup *cleanup, const struct guar
     bool is_command_gone = state->leaves_processes;
     struct error why;
 
-    set_run_result(&cleanup->job->result, state);
+    set_run_result(&cleanup->job->result, state, false);
     cleanup->job->delay_ms = state->delay_ms;
     if (state->hook_pid)
         tree_exclude_child(cleanup->tree, state->hook_pid);

@@ -34,10 +34,12 @@ static inline int64_t now_plus_kill_after_ms(const struct supervised *s) {
     return clock_after(clock_now_ms(), s->options->kill_after_ms);
 }
 
-/* ---- reap.c ---- */
-
 /* Returns true while we wait for the command, or for the processes that it has left. */
-bool supervised_is_working(const struct supervised *s);
+static inline bool supervised_is_working(const struct supervised *s) {
+    return !s->child.ended || s->background.is_awaited;
+}
+
+/* ---- reap.c ---- */
 
 /* Reaps all dead children, and handles the command's end. Returns false if no child is left. */
 bool supervised_reap(struct supervised *s);
@@ -79,8 +81,7 @@ void stop_job(struct supervised *s, int64_t kill_at_ms);
 /* Names the processes that stop_job() has ended with the command, and that may be daemons. */
 void stop_warn_of_ended_daemons(const struct supervised *s);
 
-/* Ends STAGE_STOPPING, so that what is left gets a stop of its own. A lost lock keeps its deadline.
- */
+/* Ends STAGE_STOPPING, so that the rest gets a stop of its own. A lost lock keeps its deadline. */
 void stop_end(struct supervised *s);
 
 /* Sends SIGKILL if that is due. */

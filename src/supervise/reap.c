@@ -60,10 +60,6 @@ static void on_command_exit(struct supervised *s, bool has_children) {
         relay_begin_targets(&s->relay);
 }
 
-bool supervised_is_working(const struct supervised *s) {
-    return !s->child.ended || s->background.is_awaited;
-}
-
 /* If the command was stopped or continued, does the same to the main process, so that the user's
  * shell sees it. */
 bool supervised_reap(struct supervised *s) {
