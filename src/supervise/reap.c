@@ -3,12 +3,6 @@
 
 #include "supervise/internal.h"
 
-/* Returns true if we have sent the command this signal in order to stop it. */
-static bool has_sent(const struct supervised *s, int signo) {
-    return signo == SIGKILL ? s->stop.stage >= STAGE_KILLING
-                            : s->stop.signalled_ms && signo == s->options->signo;
-}
-
 struct verdict supervised_verdict(const struct supervised *s) {
     struct run_facts facts = s->facts;
 
@@ -18,12 +12,14 @@ struct verdict supervised_verdict(const struct supervised *s) {
 
 static void read_command_end(struct supervised *s) {
     int signo = child_end_signal(&s->child);
+    bool is_from_us = signo == SIGKILL ? s->stop.stage >= STAGE_KILLING
+                                       : s->stop.signalled_ms && signo == s->options->signo;
 
     s->facts.has_ended = true;
     s->facts.status = child_exit_status(&s->child);
     s->facts.died_of = signo;
     s->facts.stopped_command = s->stop.stage != STAGE_RUNNING;
-    s->crash_signo = has_sent(s, signo) ? 0 : signo;
+    s->crash_signo = is_from_us ? 0 : signo;
     relay_read_signals(&s->relay, &s->facts);
     if (s->facts.status || !s->facts.received)
         return;

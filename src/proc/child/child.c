@@ -62,7 +62,8 @@ void child_save_startup_state(struct startup_state *startup, char **argv) {
     sigaction(SIGCHLD, &normal, &startup->chld);
 }
 
-void child_restore_startup_state(const struct startup_state *startup, const sigset_t *mask) {
+/* Undoes child_save_startup_state() in this process, and sets the signal mask `mask`. */
+static void restore_startup_state(const struct startup_state *startup, const sigset_t *mask) {
     sigaction(SIGPIPE, &startup->pipe, NULL);
     sigaction(SIGXFSZ, &startup->xfsz, NULL);
     sigaction(SIGCHLD, &startup->chld, NULL);
@@ -213,7 +214,7 @@ static enum outcome vfork_and_exec(struct child *child, char *const argv[],
         shares_memory = true;
         if (dies_with_parent)
             die_with_parent(parent);
-        child_restore_startup_state(startup, mask);
+        restore_startup_state(startup, mask);
         error = exec_params->argv ? exec_with_given_args_and_env(argv[0], exec_params)
                                   : search_and_execute(argv, shell);
         _exit(error == ENOENT ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE);
@@ -260,7 +261,7 @@ static int exec_shell_command(void *arg) {
     char *words[4];
 
     memcpy(words, argv, sizeof words); /* execve(2) does not write to them */
-    child_restore_startup_state(sibling->startup, sibling->mask);
+    restore_startup_state(sibling->startup, sibling->mask);
     execve("/bin/sh", words, environ);
     _exit(EXIT_NOT_FOUND);
 }
@@ -326,7 +327,7 @@ int child_reraise_sigint(int status, const struct startup_state *startup, const 
     sigaction(SIGINT, &normal, NULL);
     sigdelset(&mask, SIGINT);
     raise(SIGINT); /* pending until the next line unblocks it */
-    child_restore_startup_state(startup, &mask);
+    restore_startup_state(startup, &mask);
     return status;
 }
 

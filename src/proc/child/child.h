@@ -65,10 +65,6 @@ void child_save_startup_state(struct startup_state *startup, char **argv);
 /* Frees the copies of the words in argv. */
 void child_free_startup_state(struct startup_state *startup);
 
-/* Undoes child_save_startup_state() in this process and sets the signal mask `mask`. Call it just
- * before execve(). */
-void child_restore_startup_state(const struct startup_state *startup, const sigset_t *mask);
-
 /* Starts `argv`, looked up in PATH, with the signal mask `mask`. With `dies_with_parent`, the
  * kernel kills the command (but not its children) when this process dies. Fails with exit status
  * 127 if there is no such command, 126 if it cannot be executed, and 71 if no process can be
