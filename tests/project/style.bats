@@ -34,17 +34,28 @@ nothing() {
     sh tests/project/includes.sh
 }
 
-# A module is a folder.
-# The table of commands points to `help` and `completion`, which read it. It calls neither: main does.
-# Likewise the table in store.c points to each kind of store, which may use store.h.
-@test "calls between modules point one way" {
+# calls SYMBOLS: prints "USER HOME" for each pair of source files in which one uses a symbol of the other,
+# except the symbols that match that pattern.
+calls() {
     : "${VLOCK_BIN:=$PWD/build/dev/vlock}"
-    cd "${VLOCK_BIN%/*}/CMakeFiles/vlock_core.dir/src"
-    nm -A -g -P $(find . -name '*.o') | awk '
-        { sub(/\/[^\/]*$/, "", $1) }
+    local objects
+    objects=$(find src -name '*.c' ! -name main.c | sed 's/$/.o/')
+    (cd "${VLOCK_BIN%/*}/CMakeFiles/vlock_core.dir" && nm -A -g -P $objects) | awk -v except="^($1)\$" '
         $3 != "U" { home[$2] = $1; next }
-        $2 !~ /^(cmd_|store_(valkey|local|quorum)$)/ { user[NR] = $1; used[NR] = $2 }
-        END { for (i in used) if (used[i] in home) print user[i], home[used[i]] }' >"$BATS_TEST_TMPDIR/calls"
+        $2 !~ except { user[NR] = $1; used[NR] = $2 }
+        END { for (i in used) if (used[i] in home) print user[i], home[used[i]] }'
+}
+
+# The table in store.c points to the quorum, which opens its members through store.c.
+@test "no files call each other in a circle" {
+    calls store_quorum >"$BATS_TEST_TMPDIR/calls"
+    [ -s "$BATS_TEST_TMPDIR/calls" ]
+    tsort "$BATS_TEST_TMPDIR/calls" >/dev/null
+}
+
+# That table points to each kind of store, which may use the other files of src/store.
+@test "calls between folders point one way" {
+    calls 'store_(valkey|local|quorum)' | sed -E 's|/[^/ ]*:||g' >"$BATS_TEST_TMPDIR/calls"
     [ -s "$BATS_TEST_TMPDIR/calls" ]
     tsort "$BATS_TEST_TMPDIR/calls" >/dev/null
 }
