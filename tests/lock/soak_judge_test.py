@@ -52,12 +52,17 @@ def periodic_stalls(seconds, every):
     return [(n * every, n * every + seconds) for n in range(int(30 / every))]
 
 
+def lossy_failover(began, ended, **fields):
+    """Returns the faults of a failover without a replica in sync."""
+    return [fault(effect, began, ended, **fields) for effect in (FAILOVER, UNREPLICATED)]
+
+
 def make_record(*entries, **facts):
     """Builds a Record from turns, calls and faults. A (began, ended) tuple stands for a stall of the machine."""
     def entries_of_type(kind):
         return [it for it in entries if isinstance(it, kind)]
     return Record(turns=entries_of_type(Turn), calls=entries_of_type(Call), faults=entries_of_type(Fault),
-                  stalls=entries_of_type(tuple), trip=0.2, **{"mixed": True, **facts})
+                  stalls=entries_of_type(tuple), trip=0.2, **facts)
 
 
 EFFECTS = OUTAGE, UNRESPONSIVE, DISCONNECT, NO_REPLICA, SLOT_MIGRATION, FAILOVER, DATA_LOSS, RESULTS_LOST, \
@@ -115,16 +120,14 @@ class JudgeTest(unittest.TestCase):
         self.assert_finds("overlaps", *both, call("break", 2.5, fence=1))
         self.assert_finds(None, *both, call("break", 1.5, fence=1))
         # The holder has renewed since the failover.
-        self.assert_finds("overlaps", held_lock(1, 13, 1), held_lock(12, 14, 2), fault(FAILOVER, 2, 5))
+        self.assert_finds("overlaps", held_lock(1, 13, 1), held_lock(12, 14, 2), *lossy_failover(2, 5))
         waited = held_lock(20, 22, 1, began=1, wait=60), held_lock(21, 21.5, 2)
-        self.assert_finds("overlaps", *waited, fault(FAILOVER, 18.2, 18.3))
-        self.assert_finds(None, *waited, fault(FAILOVER, 18.2, 19.9))
-        self.assert_finds(None, *both, fault(FAILOVER, 1, 2))
-        self.assert_finds("overlaps", *both, fault(FAILOVER, 1, 2), sure=True)
-        self.assert_finds("overlaps", *both, fault(FAILOVER, 1, 2), mixed=False)
-        self.assert_finds(None, *both, fault(UNREPLICATED, 1, 2), mixed=False)
-        self.assert_finds("overlaps", *both, fault(UNREPLICATED, 1, 2), sure=True)
-        self.assert_finds("overlaps", *both, fault(FAILOVER, 1, 2, tags=("b",)))
+        self.assert_finds("overlaps", *waited, *lossy_failover(18.2, 18.3))
+        self.assert_finds(None, *waited, *lossy_failover(18.2, 19.9))
+        self.assert_finds(None, *both, *lossy_failover(1, 2))
+        self.assert_finds("overlaps", *both, *lossy_failover(1, 2), sure=True)
+        self.assert_finds("overlaps", *both, fault(FAILOVER, 1, 2))
+        self.assert_finds("overlaps", *both, *lossy_failover(1, 2, tags=("b",)))
         self.assert_finds("overlaps", held_lock(1, 2, 1), held_lock(3, 4, 2, crowded=("a",)))
 
     def test_a_command_that_outlives_its_lease_is_excused_only_by_a_long_stall(self):
@@ -163,14 +166,14 @@ class JudgeTest(unittest.TestCase):
         turn = lost_lock(1, 9)
         self.assert_finds("false losses", turn)
         for excuse in (call("break", 8.5, fence=1), call("stop", 8, fence=1), fault(DATA_LOSS, 7, 8),
-                       fault(FAILOVER, 7, 8), fault(OUTAGE, 6, 8), (6, 8)):
+                       fault(UNREPLICATED, 7, 8), fault(OUTAGE, 6, 8), (6, 8)):
             self.assert_finds(None, turn, excuse)
         for no_excuse in (call("break", 8, 79, fence=2), fault(OUTAGE, 7, 7.3), (7, 7.5), fault(HARMLESS, 0, 9),
                           fault(SLOT_MIGRATION, 2, 9), fault(NO_REPLICA, 2, 9), fault(DISCONNECT, 7, 7.001),
                           fault(OUTAGE, 1, 4), fault(DATA_LOSS, 1, 4), (1, 3), call("break", 9.5, fence=1)):
             self.assert_finds("false losses", turn, no_excuse)
         self.assert_finds(None, turn, fault(NO_REPLICA, 6, 8), sure=True)
-        self.assert_finds("false losses", turn, fault(FAILOVER, 7, 8), sure=True)
+        self.assert_finds("false losses", turn, *lossy_failover(7, 8), sure=True)
         self.assert_finds(None, turn, *(fault(DISCONNECT, at, at) for at in (6, 6.8, 7.6)))
         self.assert_finds("false losses", lost_lock(1, 19, ttl=10), fault(OUTAGE, 12, 15))
 
@@ -237,9 +240,9 @@ class JudgeTest(unittest.TestCase):
         self.assert_finds("false refusals", late, held_lock(1, 2, 1), held_lock(4, 5, 2), held_lock(2, 4, 1, name="b"))
         self.assert_finds("false refusals", late, fault(NO_REPLICA, 0, 9), sure=True)
         self.assert_finds(None, late, held_lock(1, 4, 1))
-        self.assert_finds(None, late, held_lock(1, 2, 1), fault(FAILOVER, 1.5, 2.5))
+        self.assert_finds(None, late, held_lock(1, 2, 1), *lossy_failover(1.5, 2.5))
         self.assert_finds("false refusals", late, lost_lock(1, 2), call("break", 1.9, fence=1))
-        self.assert_finds(None, late, lost_lock(1, 2), call("break", 1.9, fence=1), fault(FAILOVER, 1.5, 2.5))
+        self.assert_finds(None, late, lost_lock(1, 2), call("break", 1.9, fence=1), *lossy_failover(1.5, 2.5))
         killed = held_lock(1, 2, 1, deed="both", status=-9, released=False)
         self.assert_finds(None, late, killed)
         self.assert_finds("false refusals", refused_run(12, 12.1), killed)
@@ -261,7 +264,7 @@ class JudgeTest(unittest.TestCase):
                           fault(OUTAGE, 1.9, 2))
 
     def test_a_waiter_may_time_out_if_a_failover_lost_its_own_grant(self):
-        failover = fault(FAILOVER, 0, 5), fault(OUTAGE, 2, 4)
+        failover = *lossy_failover(0, 5), fault(OUTAGE, 2, 4)
         self.assert_finds(None, refused_run(1, 9, wait=8, ttl=6, said=GRACE_MESSAGE), *failover, sure=True)
         self.assert_finds(None, refused_run(1, 9, wait=8, ttl=6, said=GRACE_MESSAGE), *failover)
         self.assert_finds("false refusals", refused_run(1, 9, wait=8, ttl=6, said=GRACE_MESSAGE), failover[1],
@@ -283,7 +286,7 @@ class JudgeTest(unittest.TestCase):
             end = call(verb, 2, fence=1)
             for evidence in call("owned", 3, fence=1), call("reacquire", 3, fence=1), call("status", 3, holders=(1,)):
                 self.assert_finds("revived grants", end, evidence)
-                self.assert_finds(None, end, evidence, fault(FAILOVER, 1, 2.5), sure=True)
+                self.assert_finds(None, end, evidence, *lossy_failover(1, 2.5), sure=True)
                 self.assert_finds(None, call(verb, 2, 79, fence=1), evidence)
             self.assert_finds(None, end, call("status", 2.05, holders=(1,)), call("owned", 3, 1, fence=1))
         self.assert_finds("revived grants", held_lock(1, 2, 1), call("status", 3, holders=(1,)))
@@ -296,11 +299,11 @@ class JudgeTest(unittest.TestCase):
         self.assert_finds(None, held_lock(1, 2, 1, status=3, **once), both[1])
         self.assert_finds(None, held_lock(1, 2, 1, said=f"vlock: a: {MAY_REPEAT_WARNING}", **once), both[1])
         self.assert_finds("repeated jobs", held_lock(1, 2, 1, said="vlock: a: the lock lapses in 3s", **once), both[1])
-        self.assert_finds("repeated jobs", *both, fault(FAILOVER, 3, 4))  # the replicas had the success by then
+        self.assert_finds("repeated jobs", *both, *lossy_failover(3, 4))  # the replicas had the success by then
         self.assert_finds("repeated jobs", held_lock(1, 9, 1, **once), held_lock(15, 16, 2, **once),
-                          fault(FAILOVER, 1, 8))
-        self.assert_finds(None, *both, fault(FAILOVER, 1.5, 3))
-        self.assert_finds("repeated jobs", *both, fault(FAILOVER, 1.5, 3), sure=True)
+                          *lossy_failover(1, 8))
+        self.assert_finds(None, *both, *lossy_failover(1.5, 3))
+        self.assert_finds("repeated jobs", *both, *lossy_failover(1.5, 3), sure=True)
         self.assert_finds(None, *both, fault(RESULTS_LOST, 3, 4))
 
     def test_a_success_counts_only_for_the_first_lock_of_a_job(self):
@@ -340,7 +343,7 @@ class JudgeTest(unittest.TestCase):
         self.assert_finds(None, success, done(6))
         self.assert_finds("false refusals", success, call("forget", 3), done(7))
         self.assert_finds(None, success, call("forget", 3.95), done(7))
-        self.assert_finds(None, success, call("forget", 3), done(7), fault(FAILOVER, 3, 4))
+        self.assert_finds(None, success, call("forget", 3), done(7), *lossy_failover(3, 4))
 
     def test_a_run_after_one_with_a_greater_serial_is_reported(self):
         def serial(number, *more):
@@ -348,8 +351,8 @@ class JudgeTest(unittest.TestCase):
         both = held_lock(1, 2, 1, status=3, **serial(9)), held_lock(5, 6, 2, **serial(8))
         self.assert_finds("smaller serials", *both)
         self.assert_finds("smaller serials", *both, fault(OUTAGE, 2, 5), (0, 9))
-        self.assert_finds("smaller serials", *both, fault(FAILOVER, 1, 3), sure=True)
-        self.assert_finds(None, *both, fault(FAILOVER, 1, 3))
+        self.assert_finds("smaller serials", *both, *lossy_failover(1, 3), sure=True)
+        self.assert_finds(None, *both, *lossy_failover(1, 3))
         self.assert_finds(None, *both, call("forget", 3))
         self.assert_finds(None, held_lock(1, 2, 1, said=SERIAL_LOST_WARNING, **serial(9)), both[1])
         self.assert_finds(None, both[0], held_lock(5, 6, 2, **serial(9)), held_lock(7, 8, 3))
@@ -371,7 +374,7 @@ class JudgeTest(unittest.TestCase):
         self.assert_finds("older runs", newer, older(1.1), fault(OUTAGE, 2, 2.5), (3, 3.5))
         for unclear in 3.5, math.inf:
             self.assert_finds(None, newer, older(unclear))
-        for excuse in fault(OUTAGE, 1, 4), (1.2, 4), fault(FAILOVER, 4, 5.5), call("forget", 5.5):
+        for excuse in fault(OUTAGE, 1, 4), (1.2, 4), fault(UNREPLICATED, 4, 5.5), call("forget", 5.5):
             self.assert_finds(None, newer, older(1.1), excuse)
 
     def test_a_slot_reused_before_its_stopped_holder_has_ended_is_reported(self):
@@ -508,11 +511,11 @@ class JudgeTest(unittest.TestCase):
         for excuse in [held_lock(1, 9, 1)], restart_faults(2, down=4):
             self.assert_finds(None, waited, *excuse)
         waited.said = GRACE_MESSAGE
-        self.assert_finds(None, waited, fault(FAILOVER, 2, 3))
+        self.assert_finds(None, waited, *lossy_failover(2, 3))
         self.assert_finds("failures", waited)
 
     def test_a_half_written_pause_may_block_the_lock_for_one_ttl(self):
-        half_written = operator_call("pause", 2), fault(FAILOVER, 1, 3), operator_call("resume", 9)
+        half_written = operator_call("pause", 2), *lossy_failover(1, 3), operator_call("resume", 9)
         self.assert_finds(None, *half_written, refused_run(10, 11), still_held=["a"])
         self.assert_finds("false refusals", *half_written, refused_run(20, 21))
         self.assert_finds("revived pauses", *half_written, call("status", 20, paused=True))
@@ -531,7 +534,7 @@ class JudgeTest(unittest.TestCase):
         for status, fence in (0, 2), (69, 0), (75, 0), (79, 0):
             step = call("nested", 5, status, fence=fence, wait=5)
             self.assert_finds("failed steps", run, step, *restart_faults(5))
-            self.assert_finds(None, lost_lock(1, 5), step, fault(FAILOVER, 4, 5))
+            self.assert_finds(None, lost_lock(1, 5), step, *lossy_failover(4, 5))
         self.assert_finds(None, run, Call("nested", "a", 5, 10, 69, wait=5), fault(OUTAGE, 5, 10))
 
     def test_a_running_step_must_reclaim_its_lock_after_a_restart(self):

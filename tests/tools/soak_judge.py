@@ -58,7 +58,7 @@ class Judge:
         self.record, self.stalls = record, merged(record.stalls)
         self.stall_ends = [ended for _, ended in self.stalls]
         self.outage_effects = UNREACHABLE | {NO_REPLICA if record.sure else FROZEN_REPLICA}
-        self.loss_effects = {DATA_LOSS} if record.sure else {DATA_LOSS, FAILOVER if record.mixed else UNREPLICATED}
+        self.loss_effects = {DATA_LOSS} if record.sure else {DATA_LOSS, UNREPLICATED}
         self.turns, self.calls = collections.defaultdict(list), collections.defaultdict(list)
         for turn in record.turns:
             for name in turn.names:

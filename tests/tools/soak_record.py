@@ -122,7 +122,6 @@ class Turn:
 class Record:
     """What one group of clients has done, with the faults of its store and the stalls of the machine."""
     sure: bool = False    # its clients have --min-replicas with all replicas
-    mixed: bool = False   # some of its clients are the last release, which by default waits for no replica
     trips: int = 1        # the round trips of a renewal that meets no fault
     trip: float = 0       # the longest time that the network adds to a round trip
     turns: list = dataclasses.field(default_factory=list)
