@@ -1,15 +1,17 @@
 #!/usr/bin/env bats
-# With default settings, a failover gives no second holder. tools/failovers.py has the faults and the witness.
+# With default settings, a failover or a flush gives no second holder. tools/failovers.py has the faults and the witness.
 # also on: cluster! cluster-newest-valkey cluster-newest-redis sentinel-newest-valkey sentinel-newest-redis
 # bats file_tags=once,long
 
 load ../lib/helpers
+load ../lib/releases
 
 TOPOLOGY=$(store_of_this_file)
 TOPOLOGY=${TOPOLOGY/local/sentinel}
 export BATS_TEST_NAME_PREFIX="$TOPOLOGY: "
 
-# try_fault FAULT [KIND]: aims runs and scripts at the fault, and checks that no lock had two jobs at once.
+# try_fault FAULT [KIND]: aims runs and scripts at the fault, and checks that no lock had two jobs at once. If
+# $OTHER is set, every other client is that program.
 try_fault() {
     local namespaces=(unshare -rnpf --kill-child --mount-proc) server=${VLOCK_TEST_SERVER:-valkey}-server
     "${namespaces[@]}" nft add table ip t || skip 'this needs namespaces, and nft'
@@ -18,9 +20,10 @@ try_fault() {
         [ -x "$server" ] || skip 'there is no such server here'
     fi
     find_python
-    output=$("${namespaces[@]}" "$PYTHON" "$TESTS/tools/failovers.py" "$VLOCK_BIN" "${2:-${TOPOLOGY%%-*}}" "$1" 4 "$server" 3>&-)
+    output=$("${namespaces[@]}" "$PYTHON" "$TESTS/tools/failovers.py" "$VLOCK_BIN${OTHER:+,$OTHER}" \
+        "${2:-${TOPOLOGY%%-*}}" "$1" 4 "$server" 3>&-)
     echo "$output"
-    [[ $output == 'runs: 0 of 6, scripts: 0 of '* ]]
+    [[ $output == 'runs: 0 of '@(6', scripts: 0 of '|16', ')* ]]
 }
 stopped_no_job() { [[ $output == *'stopped: 0' ]]; }
 
@@ -32,6 +35,27 @@ stopped_no_job() { [[ $output == *'stopped: 0' ]]; }
 @test "a planned failover gives no second holder, and stops no job" {
     try_fault planned
     stopped_no_job
+}
+
+@test "a planned failover among queued runs gives no second holder, and stops no job" {
+    try_fault queued
+    stopped_no_job
+}
+
+@test "a flush among queued runs gives no second holder, and stops no job" {
+    try_fault flush
+    stopped_no_job
+}
+
+@test "with the last release as every other client, no fault gives a second holder" {
+    use_release "$LAST"
+    for fault in kill planned queued cut; do
+        OTHER=$OLD try_fault $fault
+        [[ $output == *'stopped: 0 + 0' ]]
+    done
+    OTHER=$OLD try_fault partition
+    OTHER=$OLD try_fault flush
+    [[ $output == *'stopped: 0 + '* ]] # a flush stops the jobs of that release
 }
 
 @test "a primary that dies after its replicas were cut off gives no second holder, and stops no job" {

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""failovers.py VLOCK KIND FAULT [LOCKS [SERVER]]: aims locks at a failover, and counts second holders.
+"""failovers.py VLOCK[,OTHER] KIND FAULT [LOCKS [SERVER]]: aims locks at a failover, and counts second holders.
 
     unshare -rnpf --kill-child --mount-proc tests/tools/failovers.py build/release/vlock sentinel partition
 
-It needs those namespaces, ip, nft and flock. LOCKS runs (4) and as many scripts with `acquire` ask for a lock each,
-with default settings, while the fault begins. Two more runs hold theirs already. Then a rival asks for every lock.
-The witness is the kernel: each job takes a flock(2) on the file of its lock.
+It needs those namespaces, ip, nft, flock and pgrep. LOCKS runs (4) and as many scripts with `acquire` ask for a lock
+each, with default settings, while the fault begins. Two more runs hold theirs already. Then a rival asks for every
+lock. The witness is the kernel: each job takes a flock(2) on the file of its lock. Every other client is the program
+OTHER, if that is given.
 
 KIND is cluster, sentinel, listed (the first clients' URL lists only one of the three Sentinels), or plain (the URL
 names one address, which moves to the promoted replica). FAULT is one of:
@@ -18,9 +19,20 @@ names one address, which moves to the promoted replica). FAULT is one of:
     partition   the primary, one Sentinel and the first clients are cut off from the others
     split       the same, but it lasts until the first clients have given up
 
-It prints how many locks of runs and of scripts had two jobs at once, and how many running jobs were stopped.
+It prints how many locks of runs and of scripts had two jobs at once, and how many running jobs of each program
+were stopped.
+
+Three more faults are routine work on the server. They meet LOCKS locks, each with a running job and three queued runs:
+
+    queued      a planned failover, during which the running jobs end
+    race        FLUSHDB during each job. Waiters leave a holder only 0.3 s then, so the result depends on the load
+    flush       the same, but the waiters stand still until each holder has reclaimed its lock or has ended
+
+They print how many runs began beside another, and the longest time from the end of a job to the start of the next.
 """
+import itertools
 import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -29,13 +41,17 @@ import time
 import distance
 import rig
 
-VLOCK, KIND, FAULT = os.path.realpath(sys.argv[1]), sys.argv[2], sys.argv[3]
+PROGRAMS = [os.path.realpath(program) for program in sys.argv[1].split(",")]
+KIND, FAULT = sys.argv[2], sys.argv[3]
 LOCKS = int(sys.argv[4]) if len(sys.argv) > 4 else 4
 SERVER = sys.argv[5] if len(sys.argv) > 5 else "valkey-server"
 IS_PARTITION = FAULT in ("partition", "split")
 # A rival reaches the servers at a second address, so that a rule can tell it from the first clients.
 NEAR, FAR = "127.0.0.1", "127.0.0.3"
 JOB = 'exec 9>>"$1.job"; flock -n 9 || : >"$1.twice"; : >"$1.$2"; exec sleep 1000'
+# This job ends when its input is closed.
+QUEUED_JOB = 'exec 9>>"$1.job"; flock -n 9 || : >"$2.twice"; : >"$2.began"; read -r _ || :'
+RUNS_PER_LOCK = 4
 SCRIPT = '"$0" acquire -n -t 10m --token-file "$1.token" "$1" && exec sh job "$1" first'
 
 
@@ -58,7 +74,9 @@ class Sentinel(OwnAddresses, rig.Sentinel):
 
 
 class Cluster(OwnAddresses, rig.Cluster):
-    pass
+    def finish_failover(self, replica):
+        """Waits for a CLUSTER FAILOVER that may be over already, and repeats it if it times out."""
+        self._take_over(replica)
 
 
 class Plain(OwnAddresses, rig.Replicated):
@@ -94,11 +112,17 @@ def drop(sources, ports):
     nft(f"add rule ip t out ip daddr {{ {sources} }} tcp sport {{ {ports} }} drop")
 
 
+def children_of(pid):
+    return map(int, subprocess.run(["pgrep", "-P", str(pid)], stdout=subprocess.PIPE, check=False).stdout.split())
+
+
 class Trial:
     def __init__(self, topology):
         self.topology, self.old = topology, topology.primary("{a}")
         self.replicas = topology.replicas("{a}")
         self.first, self.rivals = {}, {}
+        self.program_of = {}  # of each first client
+        self.turns = {role: itertools.cycle(PROGRAMS) for role in ("run", "script")}
         self.environment = {"PATH": os.environ["PATH"], "HOME": os.getcwd(), "VLOCK_URL": topology.url()}
         if KIND == "listed":
             self.environment["VLOCK_URL"] = f"valkey+sentinel://{NEAR}:{topology.watchers[0]}/{rig.SERVICE}"
@@ -107,20 +131,22 @@ class Trial:
         self.old.ask("SET", "{a}", "1")
         rig.wait_until(lambda: ",offset=0," not in self.old.ask("INFO", "replication"), "the replicas are in sync")
 
-    def start(self, log, *command):
+    def start(self, log, *command, stdin=subprocess.DEVNULL):
         with open(log, "w") as errors:
-            return subprocess.Popen(command, env=self.environment, stdin=subprocess.DEVNULL, stderr=errors)
+            return subprocess.Popen(command, env=self.environment, stdin=stdin, stderr=errors)
 
     def start_run(self, name, *options):
         ttl = ["-t", "18s"] if IS_PARTITION else []  # only to save time
-        self.first[name] = self.start(name + ".err", VLOCK, "run", *ttl, *options, name, "--", "sh", "job", name,
+        program = self.program_of[name] = next(self.turns["run"])
+        self.first[name] = self.start(name + ".err", program, "run", *ttl, *options, name, "--", "sh", "job", name,
                                       "first")
 
     def aim(self, number):
         self.start_run(f"{{a}}run{number}", "-n")
         if FAULT != "reset":
             name = f"{{a}}script{number}"
-            self.first[name] = self.start(name + ".err", "sh", "-c", SCRIPT, VLOCK, name)
+            program = self.program_of[name] = next(self.turns["script"])
+            self.first[name] = self.start(name + ".err", "sh", "-c", SCRIPT, program, name)
 
     def aim_all_at_old_primary(self):
         for number in range(LOCKS):
@@ -132,7 +158,8 @@ class Trial:
         if KIND != "plain" and FAULT != "lag":
             far = ["-u", self.topology.url().replace(NEAR, FAR), "--map-address", f"{NEAR}={FAR}"]
         for name in self.first:
-            self.rivals[name] = self.start(name + ".rival.err", VLOCK, "run", *far, "-w", "10m", name, "--",
+            other = PROGRAMS[PROGRAMS.index(self.program_of[name]) - 1]
+            self.rivals[name] = self.start(name + ".rival.err", other, "run", *far, "-w", "10m", name, "--",
                                            "sh", "job", name, "rival")
 
     def await_promotion(self):
@@ -174,9 +201,14 @@ class Trial:
             if KIND == "cluster" and number == LOCKS // 2:
                 self.replicas[0].ask("CLUSTER", "FAILOVER")
             time.sleep(0.2 / LOCKS)
-        if KIND != "cluster" or not self.new_primary():
-            self.topology.replace(self.old)
+        self.finish_planned_failover()
         self.start_rivals()
+
+    def finish_planned_failover(self):
+        if KIND == "cluster":
+            self.topology.finish_failover(self.replicas[0])
+        else:
+            self.topology.replace(self.old)
 
     def cut(self):
         drop([node.source for node in self.replicas], [self.old.port])
@@ -235,8 +267,106 @@ class Trial:
         for kind in "run", "script":
             names = [name for name in self.first if kind in name]
             print(f"{kind}s: {sum(os.path.exists(name + '.twice') for name in names)} of {len(names)}, ", end="")
-        print("stopped:", sum(os.path.exists(name + ".first") and client.poll() is not None
-                              for name, client in self.first.items()))
+        self.report_stopped([name for name, client in self.first.items()
+                             if os.path.exists(name + ".first") and client.poll() is not None])
+
+    def report_stopped(self, names):
+        programs = [self.program_of[name] for name in names]
+        print("stopped:", " + ".join(str(programs.count(program)) for program in PROGRAMS))
+
+
+class QueueTrial(Trial):
+    """Each lock has a queue of runs. `first` has all of them, under the names LOCK.0, LOCK.1 and so on."""
+
+    def __init__(self, topology):
+        super().__init__(topology)
+        self.locks = {f"{{a}}lock{number}": [] for number in range(LOCKS)}
+        self.free_since = {}  # for each lock, when its last job was told to end
+        self.longest_wait = 0
+        self.environment["VLOCK_WAIT"] = "10m"
+
+    def add_run(self, lock, program):
+        runs = self.locks[lock]
+        name = f"{lock}.{len(runs)}"
+        self.program_of[name] = program
+        self.first[name] = self.start(name + ".err", program, "run", lock, "--", "sh", "-c", QUEUED_JOB, "job", lock,
+                                      name, stdin=subprocess.PIPE)
+        runs.append(name)
+
+    def running(self, lock):
+        return [name for name in self.locks[lock] if os.path.exists(name + ".began") and
+                not self.first[name].stdin.closed and self.first[name].poll() is None]
+
+    def waiting(self, lock):
+        return [name for name in self.locks[lock]
+                if not os.path.exists(name + ".began") and self.first[name].poll() is None]
+
+    def is_settled(self, lock):
+        """True if the lock has a job and the server knows its holder and its waiters, or if all its runs are over."""
+        running, waiting, primary = self.running(lock), self.waiting(lock), self.topology.primary(lock)
+        if running and lock in self.free_since:
+            self.longest_wait = max(self.longest_wait, time.monotonic() - self.free_since.pop(lock))
+        if not running:
+            return not waiting
+        return primary.ask("EXISTS", lock) and primary.ask("ZCARD", lock + ":vlock2:queue") >= len(waiting)
+
+    def settle(self):
+        rig.wait_until(lambda: all([self.is_settled(lock) for lock in self.locks]), "each lock has its next job")
+
+    def end_jobs(self, locks):
+        for lock in locks:
+            for name in self.running(lock):
+                self.first[name].stdin.close()
+                self.free_since[lock] = time.monotonic()
+
+    def queued(self):
+        if KIND == "cluster":
+            self.replicas[0].ask("CLUSTER", "FAILOVER")
+        else:
+            rig.wait_until(lambda: self.topology.watchers[0].ask("SENTINEL", "FAILOVER", rig.SERVICE), "it begins")
+            rig.wait_until(self.new_primary, "a replica is promoted")
+        self.end_jobs(self.locks)
+        self.finish_planned_failover()
+        self.settle()
+
+    def race(self):
+        self.old.ask("FLUSHDB")
+        self.settle()
+
+    def flush(self):
+        waiters = [self.first[name].pid for lock in self.locks for name in self.waiting(lock)]
+        waiters += [child for pid in waiters for child in children_of(pid)]
+        for pid in waiters:
+            os.kill(pid, signal.SIGSTOP)
+        self.old.ask("FLUSHDB")
+        rig.wait_until(lambda: all(self.old.ask("EXISTS", lock) or not self.running(lock) for lock in self.locks),
+                       "the holders have noticed the flush")
+        for pid in waiters:
+            os.kill(pid, signal.SIGCONT)
+        self.settle()
+
+    def run(self):
+        for place in range(RUNS_PER_LOCK):
+            for number, lock in enumerate(self.locks):
+                self.add_run(lock, PROGRAMS[(number + place) % len(PROGRAMS)])
+            self.settle()
+        self.topology.synced("{a}")
+        if FAULT == "queued":
+            self.queued()
+        while any(map(self.running, self.locks)):
+            if FAULT != "queued":
+                getattr(self, FAULT)()
+            self.end_jobs(self.locks)
+            self.settle()
+
+    def report(self):
+        for name, client in self.first.items():
+            if client.wait() and not os.path.exists(name + ".began"):
+                with open(name + ".err") as errors:
+                    sys.exit(f"a waiter has failed: {errors.read()}")
+        overlaps = sum(os.path.exists(name + ".twice") for name in self.first)
+        print(f"runs: {overlaps} of {len(self.first)}, longest wait: {self.longest_wait:.1f} s, ", end="")
+        self.report_stopped([name for name, client in self.first.items() if client.returncode])
 
 
 def main():
@@ -248,7 +378,7 @@ def main():
             job.write(JOB)
         topology = TOPOLOGIES[KIND](folder, program=SERVER, network=distance.Relay() if FAULT == "lag" else None)
         try:
-            trial = Trial(topology)
+            trial = (QueueTrial if FAULT in ("queued", "race", "flush") else Trial)(topology)
             trial.run()
             trial.report()
         finally:
