@@ -100,6 +100,9 @@ void valkey_barrier_drop_answer(struct valkey_lock *lock);
 
 /* ---- end.c ---- */
 
+/* Puts the lock's deferred answer into *out, as DONE. */
+void valkey_restore_deferred_answer(const struct valkey_lock *lock, struct store_event *out);
+
 /* Handles the end of an attempt: finishes the request, or schedules a retry. With ATTEMPT_ANSWERED,
  * out->outcome is the answer; otherwise out->why must say what happened. */
 bool valkey_end_attempt(struct valkey_lock *lock, enum attempt_end end, struct store_event *out);

@@ -24,7 +24,7 @@ struct store_lock *valkey_lock_new(struct store *store, const char *key) {
 }
 
 void valkey_barrier_drop_answer(struct valkey_lock *lock) {
-    lock->deferred->awaits_query = lock->deferred->is_refreshing = false;
+    lock->deferred->awaits_query = false;
     node_leave_barrier(&lock->to.user);
 }
 

@@ -166,7 +166,7 @@ static const struct scenario stalled[] = {
     {"the lease of a plain acquire then starts again, without a second wait",
      {.url = CLUSTER, .request = &acquire},
      {.lag_ms = {8000}},
-     {.ms = 9000, .sent = "INFO, acquire, " WAITS ", INFO..., acquire", .stalls = "?*"}},
+     {.ms = 9000, .sent = "INFO, acquire, " WAITS ", INFO..., renew", .stalls = "?*"}},
     {"after 35 s, a last attempt does without a frozen one",
      {.url = CLUSTER, .request = &waiter, .deadline_ms = 1000},
      {.lag_ms = {FROZEN}},
