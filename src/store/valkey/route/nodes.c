@@ -72,6 +72,8 @@ bool route_open(struct route *route, const struct address *url,
 }
 
 void route_close(struct route *route) {
+    for (struct node *node = route->nodes; node; node = node->next)
+        wire_disconnect(node->wire);
     for (unsigned i = 0; i < route->count; i++)
         node_free(route->all[i].node);
     sentinel_free(route->sentinel);
