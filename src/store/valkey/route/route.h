@@ -59,8 +59,8 @@ struct route {
     bool bypassed_sentinels;
     bool awaits_sentinels;    /* connecting is delayed until the Sentinels name the primary */
     struct node_ids node_ids; /* see identity.c */
-    /* With Sentinels, after an identity check: the server's reply to INFO, and whether the server
-     * is probably the primary, just after a restart or a failover. */
+    /* With Sentinels, and only while the node has failed its identity check: the server's reply to
+     * INFO, and whether the server is probably the primary, just after a restart or a failover. */
     struct server_facts primary;
     bool is_likely_primary;
 };
