@@ -141,3 +141,25 @@ SH
     is_held "$K-inner"
     kill -KILL "$(<out)"
 }
+
+# Like runuser and sudo, the parent stops itself when its child stops.
+# bats test_tags=slow
+@test "a kill does not freeze the child of a process that the run cannot signal" {
+    install_setuid_program
+    find_python
+    cat >parent <<'PY'
+import os
+child = os.fork()
+if not child:
+    os.setuid(65534)
+    os.execlp("sh", "sh", "-c", "trap '' TERM; for i in $(seq 40); do sleep 600 & done; : >began; wait")
+if os.WIFSTOPPED(os.waitpid(child, os.WUNTRACED)[1]):
+    open("stopped", "w").close()
+PY
+    background "${nobody[@]}" "$VLOCK_BIN" run -t 1h --kill-after 1ms "$K" -- ./rooted --reuid 0 "$(command -v "$PYTHON")" parent
+    main=$!
+    until_true 30 test -e began
+    gives 0 break --yes "$K"
+    ends 79 "$main"
+    [ ! -e stopped ]
+}
