@@ -208,6 +208,15 @@ work tool
 SH
 }
 
+@test "plain orphans do not push a daemon out of the stop's warning" {
+    supervised "$VLOCK_BIN" run "$K" -- sh -c 'for i in 1 2 3 4; do (sleep 1000 &); done
+        setsid -f work daemon </dev/null >log 2>&1; work tool'
+    until_true 30 test -s daemon.pid -a -s tool.pid
+    gives 0 stop --yes "$K"
+    ends 79 "$MAIN"
+    has err "the stop has also ended work (pid $(<daemon.pid))"
+}
+
 @test "a stop, a lost lock and --max-runtime name the daemons that they end, and no other process" {
     for way in stop break kill max-runtime; do
         write_restart
