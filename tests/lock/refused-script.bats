@@ -50,6 +50,14 @@ script_gives() {
     [ ! -e token ]
 }
 
+@test "so it does if the holder writes the file only after the refusal, as when both start at once" {
+    start_holder
+    mv token unwritten
+    script_gives 66 "$ACQUIRE; mv unwritten token; $RELEASE"
+    says "$REFUSAL"
+    finish_holder 0
+}
+
 @test "so does a release through VLOCK_TOKEN_FILE, by a child, with --pause, or after another failure" {
     start_holder
     script_gives 66 '"$VLOCK_BIN" acquire -n -t 1h "$K"; "$VLOCK_BIN" release "$K"' env VLOCK_TOKEN_FILE=token
