@@ -144,7 +144,8 @@ SH
 
 # Like runuser and sudo, the parent stops itself when its child stops.
 # bats test_tags=slow
-@test "a kill does not freeze the child of a process that the run cannot signal" {
+@test "the child of a process that the run cannot signal is not frozen, and starts no next command in a kill" {
+    need_processes 250
     install_setuid_program
     find_python
     cat >parent <<'PY'
@@ -152,7 +153,7 @@ import os
 child = os.fork()
 if not child:
     os.setuid(65534)
-    os.execlp("sh", "sh", "-c", "trap '' TERM; for i in $(seq 40); do sleep 600 & done; : >began; wait")
+    os.execlp("sh", "sh", "-c", "trap '' TERM; for i in $(seq 200); do sleep 600 & done; : >began; sleep 600; : >next")
 if os.WIFSTOPPED(os.waitpid(child, os.WUNTRACED)[1]):
     open("stopped", "w").close()
 PY
@@ -162,4 +163,5 @@ PY
     gives 0 break --yes "$K"
     ends 79 "$main"
     [ ! -e stopped ]
+    [ ! -e next ]
 }
