@@ -58,7 +58,14 @@ script_gives() {
     finish_holder 0
 }
 
-@test "so does a release through VLOCK_TOKEN_FILE, by a child, with --pause, or after another failure" {
+@test "a script that was refused with a file of its own can release through the holder's file" {
+    start_holder
+    script_gives 0 "${ACQUIRE/token /mine }; $RELEASE"
+    is_free "$K"
+    finish_holder 66
+}
+
+@test "a release through VLOCK_TOKEN_FILE, by a child, with --pause, or after another failure is refused too" {
     start_holder
     script_gives 66 '"$VLOCK_BIN" acquire -n -t 1h "$K"; "$VLOCK_BIN" release "$K"' env VLOCK_TOKEN_FILE=token
     says "$REFUSAL"
