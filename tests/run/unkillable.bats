@@ -165,3 +165,24 @@ PY
     [ ! -e stopped ]
     [ ! -e next ]
 }
+
+# Between the writer and the reader stand many processes, so that the reader has time to see the writer's end.
+# bats test_tags=slow
+@test "a loader that cannot be frozen is still killed before its writer" {
+    need_processes 150
+    install_setuid_program
+    mkfifo -m 666 rows
+    cat >import <<'SH'
+trap '' TERM
+setpriv --reuid 65534 sleep 600 >rows &
+for i in $(seq 100); do setpriv --reuid 65534 sleep 600 & done
+setpriv --reuid 65534 sh -c ': >began; read -r row; : >committed' <rows &
+wait
+SH
+    background "${nobody[@]}" "$VLOCK_BIN" run -t 1h --kill-after 1ms "$K" -- ./rooted --reuid 0 sh import
+    main=$!
+    until_true 30 test -e began
+    gives 0 break --yes "$K"
+    ends 79 "$main"
+    [ ! -e committed ]
+}
