@@ -59,10 +59,14 @@ script_gives() {
 }
 
 @test "a script that was refused with a file of its own can release through the holder's file" {
-    start_holder
-    script_gives 0 "${ACQUIRE/token /mine }; $RELEASE"
-    is_free "$K"
-    finish_holder 66
+    mkdir other
+    for file in mine other/token; do
+        start_holder
+        script_gives 66 "${ACQUIRE/token /other/../token }; $RELEASE"
+        script_gives 0 "${ACQUIRE/token /$file }; $RELEASE"
+        is_free "$K"
+        finish_holder 66
+    done
 }
 
 @test "a release through VLOCK_TOKEN_FILE, by a child, with --pause, or after another failure is refused too" {
