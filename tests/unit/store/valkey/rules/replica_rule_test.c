@@ -306,7 +306,9 @@ static void test_copies_behind_sentinels(void) {
 }
 
 static void test_lagging_replica(void) {
-    struct replica_view view = {.counted_ms = START_MS, .info = {1, 9, 8, 8}};
+    struct replica_view view = {
+        .counted_ms = START_MS,
+        .info = {.in_sync = 1, .primary_offset = 9, .slowest_offset = 8, .fastest_offset = 8}};
     struct replica_write write = {.is_grant = true,
                                   .deadline_ms = CLOCK_NEVER,
                                   .expires_ms = START_MS + 9000,
@@ -387,7 +389,8 @@ static const struct {
     {"an older one is not", {.is_grant = true}, {.counted_ms = AT(-2001)}, {10, REPLICA_COUNT}},
     {"an acknowledgement counts although a replica lacks later writes",
      {WAITED, .acknowledged = 2, .offset = 9},
-     {.counted_ms = AT(0), .info = {2, 9, 8, 9}},
+     {.counted_ms = AT(0),
+      .info = {.in_sync = 2, .primary_offset = 9, .slowest_offset = 8, .fastest_offset = 9}},
      {100, REPLICA_ACCEPT}},
     {"a process that is ending renews without a stalled replica",
      {WAITED, .is_ending = true},
