@@ -4,7 +4,7 @@ says what it saw. crowd.py has many sessions at once.
 
     deaf N      a program that holds N locks and reads nothing for longer than their TTL loses none
     many N      N locks are acquired over one pipe, N more wait for them; the first are released,
-                and the others acquired; then the database is flushed (on a server) and all are lost
+                and the others acquired; then their keys are deleted (on a server) and all are lost
     order N     requests for N handles, mixed at random: each is answered as a model of its handle
                 says, and in the order of that handle
     bounds      a program that only writes is not read for ever: so many answers, or requests that
@@ -151,7 +151,8 @@ def many(begin, count):
     waiting.wait_for(count, "acquired")
     print(f"{(waiting.memory() - before) / count:.2f} KiB for each lock that was waited for")
     if "SOCK" in os.environ:
-        subprocess.run([os.environ["CLI"], "-s", os.environ["SOCK"], "flushall"], check=True, stdout=subprocess.DEVNULL)
+        subprocess.run([os.environ["CLI"], "-s", os.environ["SOCK"], "del", *(f"many{i}" for i in range(count))],
+                       check=True, stdout=subprocess.DEVNULL)
         waiting.wait_for(count, "lost")
         waiting.send("".join(f"r{i} release many{i}\n" for i in range(count)))
         waiting.wait_for(count, "lost")
