@@ -5,6 +5,7 @@
 
 load ../lib/helpers
 load ../lib/recipes
+load ../lib/trees
 
 setup_file() { start_store local; }
 
@@ -60,6 +61,15 @@ line_for() {
     until_true 30 has deploy.log 'make build has failed'
     gives 0 wait deploy
     not has deploy.log 'make deploy'
+}
+
+# strace delays each setsid(2), as a busy machine does by chance.
+@test "a script that detaches itself has left its caller's process group when it returns" {
+    need_attach
+    printf '%s\n' '#!/bin/sh' "$(line_for 'a webhook')" ': >detached' | install /dev/stdin deploy
+    setsid -w strace -DDD -f -o /dev/null -e inject=setsid:delay_enter=300000 \
+        sh -c './deploy; trap "" HUP; kill -HUP 0' 3>&-
+    until_true 30 test -e detached
 }
 
 @test "a detached worker goes on without the lock and without a warning, after a success and after a failure" {
