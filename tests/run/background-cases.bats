@@ -53,18 +53,48 @@ cancel_ends_tool() {
     cancel_ends_tool "$SU 'sh tool | cat; :'"
 }
 
-@test "a pipeline that timeout(1) has left under su ends before the next holder begins" {
+# catches PID SIGNAL: the process has a handler for this signal number.
+catches() { (((0x$(sed -n 's/^SigCgt:\t//p' "/proc/$1/status") >> ($2 - 1)) & 1)); }
+
+# Starts a job that runs a pipeline under timeout(1) and su. Sets LEADER to the shell that su has started.
+start_dump_under_su() {
     need_su
-    echo ': >began; until [ -e end ]; do sleep 0.05; done; echo data' >dump
+    echo 'echo $PPID >leader; until [ -e end ]; do sleep 0.05; done; echo data' >dump
     supervised "$VLOCK_BIN" run -v "$K" -- sh -c 'timeout 1000 $0 "sh dump | cat >archive" & echo $! >timeout.pid; wait' "$SU"
-    until_true 30 test -e began
+    until_true 30 test -s leader -a -s timeout.pid -a -e archive
+    LEADER=$(<leader)
+    until_true 30 catches "$(pgrep -P "$(<timeout.pid)")" 15 # before that, su would die without ending its shell
+}
+
+time_out_and_expect_wait() {
     kill -ALRM "$(<timeout.pid)"
-    until_true 30 has err 'the command exited: waiting for'
+    until_true 30 eval 'has err "the command exited: waiting for" || is_over "$MAIN"'
     is_held "$K"
+}
+
+next_holder_gets_whole_dump() {
     touch end
     gives 0 run -q "$K" -- cat archive
     prints data
     ends 0 "$MAIN"
+}
+
+@test "a pipeline that timeout(1) has left under su ends before the next holder begins" {
+    start_dump_under_su
+    time_out_and_expect_wait
+    next_holder_gets_whole_dump
+}
+
+# A tracer holds the shell at its exit, as a busy machine does by chance.
+@test "so it does if the shell that su has killed is still there when the command ends" {
+    need_attach
+    start_dump_under_su
+    hold_at_exit "$LEADER"
+    time_out_and_expect_wait
+    kill "$TRACER"
+    until_true 30 is_no_more "$LEADER"
+    is_held "$K"
+    next_holder_gets_whole_dump
 }
 
 @test "work under su is awaited even if root may not see its streams, as in a container" {

@@ -140,6 +140,23 @@ SH
     done
 }
 
+# bats test_tags=same,once
+@test "a detached script is still awaited beside a killed daemon that cannot end" {
+    need_attach
+    write_script setsid 'setsid -f work daemon </dev/null >/dev/null 2>&1; until [ -e go ]; do sleep 0.05; done'
+    supervised sh deploy
+    until_true 30 test -s daemon.pid
+    hold_at_exit "$(<daemon.pid)"
+    kill -KILL "$(<daemon.pid)"
+    touch go
+    until_true 30 has err 'script'
+    has err 'waiting for a script under this lock'
+    kill "$TRACER"
+    finish
+    ends 0 "$MAIN"
+    [ -e copy.done ]
+}
+
 @test "--max-runtime ends the wait for a detached script, and the run is no success" {
     write_script setsid 'kill -KILL $$'
     sed -i 1d deploy

@@ -135,16 +135,10 @@ child_was_stopped() {
 @test "the warning after kill -9 is printed even if the guard acts before vlock has died" {
     need_attach
     start_run_with_child
-    find_python
-    "$PYTHON" -c 'import ctypes, os, signal, sys
-PTRACE_SEIZE, PTRACE_O_TRACEEXIT = 0x4206, 0x40
-pid = int(sys.argv[1])
-assert ctypes.CDLL(None).ptrace(*map(ctypes.c_long, (PTRACE_SEIZE, pid, 0, PTRACE_O_TRACEEXIT))) == 0
-os.kill(pid, signal.SIGKILL)
-signal.pause()' "$MAIN" 3>&- &
-    tracer=$!
+    hold_at_exit "$MAIN"
+    kill -KILL "$MAIN"
     until_true 30 has err 'vlock was killed'
-    kill "$tracer"
+    kill "$TRACER"
     child_was_stopped 137 stopped
 }
 

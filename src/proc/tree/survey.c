@@ -56,7 +56,9 @@ bool tree_has_only_left_by_sudo(struct tree *tree) {
 }
 
 /* The survey is incomplete if a process ends meanwhile: it may have written to the pipe of a
- * process that we took for a logger, and that is now a filter. */
+ * process that we took for a logger, and that is now a filter. It is also incomplete while a killed
+ * session leader is still there, as when su(1) has not waited for its shell: until that leader is
+ * gone, the work in its session looks like a daemon. */
 struct tree_survey tree_survey(struct tree *tree, pid_t group) {
     struct tree_survey survey = {.ignored = UINT32_MAX};
     struct kind_set selected = tree->selected;
@@ -70,6 +72,7 @@ struct tree_survey tree_survey(struct tree *tree, pid_t group) {
         unsigned *found;
         int dir;
 
+        survey.is_incomplete |= member->is_killed_leader;
         if (!tree_walk_open_if_alive(tree, member, &dir, &info))
             continue;
         found =
@@ -83,7 +86,7 @@ struct tree_survey tree_survey(struct tree *tree, pid_t group) {
         if (dir >= 0)
             close(dir);
     }
-    survey.is_incomplete = tree->changed || tree->unlisted;
+    survey.is_incomplete |= tree->changed || tree->unlisted;
     tree_list_clear(tree);
     tree->selected = selected;
     return survey;
