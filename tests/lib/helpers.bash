@@ -359,6 +359,10 @@ state_is() {
 # freeze PID: sends SIGSTOP, and waits until the process has really stopped.
 freeze() { kill -STOP "$1" && until_true 30 state_is "$1" Tt; }
 
+# expire_timeout PID: tells this timeout(1) that its time is up. Until it sleeps, it may not yet know the PID of its
+# running command, and would exit with 143 without signalling it.
+expire_timeout() { until_true 30 state_is "$1" S && kill -ALRM "$1"; }
+
 # await_monitoring PID: waits until the guard of this `vlock run` has called guard_start_monitoring(), a moment after
 # the command's start. lock-ear appears then. Before that, the guard may still be in vlock's process group, its end
 # does not wake a stopped vlock, and its messages are held back.

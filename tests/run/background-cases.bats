@@ -67,7 +67,7 @@ start_dump_under_su() {
 }
 
 time_out_and_expect_wait() {
-    kill -ALRM "$(<timeout.pid)"
+    expire_timeout "$(<timeout.pid)"
     until_true 30 eval 'has err "the command exited: waiting for" || is_over "$MAIN"'
     is_held "$K"
 }

@@ -262,7 +262,7 @@ SH
 @test "timeout(1) in place of --max-runtime spares a daemon" {
     supervised "$VLOCK_BIN" run "$K" -- timeout 1h sh -c 'echo $PPID >timeout.pid; setsid -f work daemon >log 2>&1; work tool'
     until_true 30 test -s daemon.pid -a -s tool.pid
-    kill -ALRM "$(<timeout.pid)"
+    expire_timeout "$(<timeout.pid)"
     ends 124 "$MAIN"
     is_alive daemon
     finish
