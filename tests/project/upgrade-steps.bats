@@ -47,7 +47,7 @@ start_replica() {
 # --- 4.0.0 -----------------------------------------------------------------------------------
 
 @test "4.0.0, step 1: the release that the step names and this program exclude each other" {
-    use_release "$LAST"
+    use_release 07ec9492
     version=$(step 4.0.0 1 | sed -n 's/.*Upgrade every host to \([0-9.]*\) first.*/\1/p' | grep .)
     observe "$OLD" version
     [[ ${lines[0]} == "vlock $version"* ]]

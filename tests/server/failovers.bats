@@ -49,13 +49,11 @@ stopped_no_job() { [[ $output == *'stopped: 0' ]]; }
 
 @test "with the last release as every other client, no fault gives a second holder" {
     use_release "$LAST"
-    for fault in kill planned queued cut; do
+    for fault in kill planned queued cut flush; do
         OTHER=$OLD try_fault $fault
         [[ $output == *'stopped: 0 + 0' ]]
     done
     OTHER=$OLD try_fault partition
-    OTHER=$OLD try_fault flush
-    [[ $output == *'stopped: 0 + '* ]] # a flush stops the jobs of that release
 }
 
 @test "a primary that dies after its replicas were cut off gives no second holder, and stops no job" {
