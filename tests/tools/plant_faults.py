@@ -80,7 +80,7 @@ SUITES = [
     (r"(history|latest|reclaim)\.lua", "serial-lifetime reclaim history@valkey forget@valkey preempt"),
     (r"(release|result)\.lua|valkey/request/terms", "unless-done@valkey contract@valkey results"),
     (r"stop\.lua", "stop@valkey leftovers"),
-    (r"(state|prelude|confirm)\.lua", "contract@valkey serial-lifetime plain-replicas formats outages failovers"),
+    (r"(state|lock|prelude|confirm)\.lua", "contract@valkey serial-lifetime plain-replicas formats outages failovers"),
     (r"losses\.lua", "losses"),
     (r"store/valkey/.*(barrier|replica|sentinel|primary)",
      "plain-replicas stalled-replicas replicas demoted-primary sentinel failovers"),

@@ -1,5 +1,5 @@
 /* facts.c - parses the "facts", the name-value pairs at the end of a script's reply: see tell() in
- * scripts/state.lua. Validates everything, because the server cannot be trusted. */
+ * scripts/prelude.lua. Validates everything, because the server cannot be trusted. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

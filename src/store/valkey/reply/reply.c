@@ -1,5 +1,5 @@
-/* reply.c - parses the reply to a script: see answer() in scripts/state.lua. Validates everything,
- * because the server cannot be trusted. */
+/* reply.c - parses the reply to a script: see make_reply() in scripts/prelude.lua. Validates
+ * everything, because the server cannot be trusted. */
 #include "store/valkey/reply/reply.h"
 
 #include <stdlib.h>

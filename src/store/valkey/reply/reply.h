@@ -1,8 +1,12 @@
 /* reply.h - turns the reply to a script into a struct answer. No I/O, no clock and no state.
  *
  * The "verdict" is the first element of a reply, such as YES or NO. reply.c reads it and the other
- * positional elements. The "facts" are optional name-value pairs at the end. To add a field to an
- * answer, call tell() in the script, and read that fact in facts.c. */
+ * positional elements. The "facts" are optional name-value pairs at the end.
+ *
+ * To add a field to an answer, call tell() in the script, and read that fact in facts.c. Every
+ * reply comes from make_reply() in scripts/prelude.lua, and has all facts that were told before.
+ * acquire.lua, renew.lua and release.lua begin with a "usual case", which returns early. For a fact
+ * that this case needs too, call tell() above it. */
 #ifndef VLOCK_STORE_VALKEY_REPLY_REPLY_H
 #define VLOCK_STORE_VALKEY_REPLY_REPLY_H
 

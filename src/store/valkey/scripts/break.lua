@@ -1,5 +1,5 @@
 --@script keys=5 #!lua flags=allow-oom
---@parts state names grants events deaths pauses once result free waiters queue handoff grace plain
+--@parts state lock names grants events deaths pauses once result free waiters queue handoff grace plain
 --@group-variant shares group
 -- Releases the lock for an operator that does not hold it, but only if the lock still holds the
 -- token that the operator was shown and, unless ARG_FENCE is empty, is still under that fence.

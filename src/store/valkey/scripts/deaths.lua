@@ -72,7 +72,7 @@ local function deaths_of(lock)
   function dead_holders.tell_stopped()
     local grant_count, name = string.match(long_strings.read('who'), '^(%d+) (%S+)$')
     if grant_count and grant_count == lock.grants and lock.is_fenced(lock.held) then
-      lock.tell('whose', name)
+      tell('whose', name)
     end
   end
 

@@ -1,5 +1,5 @@
 --@script keys=2 #!lua flags=allow-oom
---@parts state lease plain
+--@parts state lock lease plain
 --@group-variant names grants events deaths free waiters queue pauses handoff shares group
 -- Adds ARG_MS to what is left, only once, however often the request arrives.
 local lock = lock_of(read_record(open_keys()))

@@ -1,5 +1,5 @@
 --@script keys=2 #!lua flags=allow-oom
---@parts state names grants events deaths once history plain
+--@parts state lock names grants events deaths once history plain
 --@group-variant free waiters queue pauses handoff shares group
 -- Deletes the lock's job history. Holders, waiters and the last fencing token are kept.
 --

@@ -25,7 +25,7 @@ local function grace_of(lock)
   -- Adds the remaining time and the end time of the grace period to the reply, if there is one.
   function grace_period.tell()
     local left_ms = grace_period.left()
-    if left_ms then lock.tell('grace', digits(left_ms) .. ' ' .. digits(now() + left_ms)) end
+    if left_ms then tell('grace', digits(left_ms) .. ' ' .. digits(now() + left_ms)) end
   end
 
   -- Ends the grace period for an operator, unless it now ends later than the operator was shown.

@@ -19,7 +19,7 @@ local function history_of(lock)
 
   -- Adds a name-value pair to the reply, unless the value is missing or empty.
   local function tell_text(name, value)
-    if value and value ~= '' then lock.tell(name, value) end
+    if value and value ~= '' then tell(name, value) end
   end
 
   -- Adds the job history to the reply, and also the event log if the request asks for it.
@@ -34,7 +34,7 @@ local function history_of(lock)
     local skip_from_ms, skip_until_ms = string.match(until_field or '', '^(%d+) (%d+)$')
     local skip_number, blocking_holder =
       string.match(skip_count and long_strings.read('behind') or '', '^(%d+) (%S+)$')
-    lock.tell('history', table.concat({
+    tell('history', table.concat({
       is_result_stale and 1 or 0, last_success_ms or 0, skip_count or 0, last_skip_ms or 0,
       last_once_skip_ms or 0, skip_from_ms == once_success_ms and skip_until_ms or 0}, ' '))
     if schedule then once_of(lock).tell() end

@@ -1,5 +1,5 @@
 --@script keys=2 no #!lua
---@parts state
+--@parts state lock
 -- Names some of the locks, by the keys beside them: a server has no other list of them. The fence
 -- is there if a vlock has held the lock, the queue if one waits for it. KEYS 1 and 2 only tell a
 -- proxy or a cluster which of its servers is to run the script, and may be left out.

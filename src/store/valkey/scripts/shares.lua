@@ -140,7 +140,7 @@ local function shares_of(lock)
       max_holders > 0 and shares.read_range(first_rank, first_rank + max_holders - 1) or {}) do
       lines[index] = format_share(share)
     end
-    lock.tell('holders', lines)
+    tell('holders', lines)
   end
 
   -- Builds the script's reply. For a shared lock it describes one holder: this client if it is a
@@ -153,8 +153,8 @@ local function shares_of(lock)
     if reported_share then
       local group_summary =
         {header.count, shares.smallest_limit(), digits(longest_ttl_ms), digits(header.revocations)}
-      lock.tell('group', table.concat(group_summary, ' '))
-      lock.tell('share', format_share(reported_share))
+      tell('group', table.concat(group_summary, ' '))
+      tell('share', format_share(reported_share))
     end
     local reply = lock.answer(verdict, ...)
     if reported_share then

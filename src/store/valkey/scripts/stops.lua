@@ -46,11 +46,11 @@ local function stops_of(lock, group)
     local stopped_id, stopped_fence = lock.last_stop()
     if stopped_share then stopped_id, stopped_fence = id, stopped_share.fence end
     if stopped_id ~= id and not lock.is_stopped(true) then
-      return has_key_vanished() and lock.tell('vanished', '1')
+      return has_key_vanished() and tell('vanished', '1')
     end
     local result_fence, stopped_by = string.match(texts_of(keys).read('result'), '^(%d+) .* (%S+)$')
     lock.set_bit(BIT_STOPPED)
-    lock.tell('name', result_fence and result_fence == stopped_fence and
+    tell('name', result_fence and result_fence == stopped_fence and
       (stopped_id == id or stopped_fence == lock.last) and stopped_by or '-')
   end
 
