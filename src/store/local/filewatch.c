@@ -1,7 +1,6 @@
 /* filewatch.c - one inotify descriptor for the files of many locks. */
 #include "store/local/filewatch.h"
 
-#include <errno.h>
 #include <string.h>
 #include <sys/inotify.h>
 #include <unistd.h>

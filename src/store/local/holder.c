@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "store/local/internal.h"
+#include "store/local/grant.h"
 
 bool local_may_be_of_this_machine(const struct local_store *store, const struct record *record) {
     const char *theirs = record->host.machine, *ours = store->here.machine;

@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "store/local/internal.h"
+#include "store/local/txn.h"
 
 struct local_store *local_store_of(const struct local_lock *lock) {
     return (struct local_store *)lock->base.store;
@@ -10,6 +10,11 @@ struct local_store *local_store_of(const struct local_lock *lock) {
 
 bool local_request_has_id(const struct local_txn *txn, const char *id) {
     return txn->request->id && strcmp(txn->request->id, id) == 0;
+}
+
+void local_write_if_possible(struct local_txn *txn) {
+    if (txn->write == WRITE_NOTHING)
+        txn->write = WRITE_OPTIONAL;
 }
 
 enum outcome local_write_error(const struct local_txn *txn) {

@@ -15,10 +15,11 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "store/local/internal.h"
+#include "store/local/jobs.h"
 
 struct job_state *local_edit_job_state(struct local_txn *txn) {
-    txn->job_state_changed = txn->record.job_state.exists = true;
+    local_write_if_possible(txn);
+    txn->record.job_state.exists = true;
     return &txn->record.job_state;
 }
 
@@ -63,8 +64,10 @@ static void record_result(struct local_txn *txn, const char *outcome, int status
     job_state->history.has_run = true;
     local_event_add(txn, EVENT_RUN, last->who, last->fence);
     job_state_clear_death(job_state);
-    if (txn->share)
-        txn->share->reported = txn->changed = txn->group_changed = true;
+    if (txn->share) {
+        txn->write = WRITE_REQUIRED;
+        txn->share->reported = txn->group_changed = true;
+    }
     account_for_ended_grants(txn);
 }
 
@@ -187,6 +190,7 @@ enum outcome local_result_forget(struct local_txn *txn) {
     account_for_ended_grants(txn);
     /* Rewrite the list of holders of a shared lock. Otherwise its expired holders would stay in the
      * file, and the next request would again report that they died. */
-    txn->changed = txn->group_changed = true;
+    txn->write = WRITE_REQUIRED;
+    txn->group_changed = true;
     return DONE;
 }

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "store/local/internal.h"
+#include "store/local/jobs.h"
 
 enum { MARKER_BYTES = 64 };
 
@@ -79,7 +79,8 @@ void local_stop_holder(struct local_txn *txn, const char *by) {
     format_stop_marker(token, local_current_grant_fence(txn), marker);
     memcpy(token, marker, sizeof marker);
     txn->ours = false;
-    txn->changed = txn->group_changed = true;
+    txn->write = WRITE_REQUIRED;
+    txn->group_changed = true;
 }
 
 void local_stop_fill_answer(const struct local_txn *txn, struct answer *out) {

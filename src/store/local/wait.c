@@ -26,12 +26,11 @@
  *
  * A process may wait for thousands of locks. It then retries each of them less often: the interval
  * is at least EACH_MS times the number of locks. Ten thousand waiters use 4 % of a CPU that way. */
-#include <errno.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "store/local/internal.h"
+#include "store/local/grant.h"
 #include "store/waiting.h"
 
 enum {
@@ -131,7 +130,7 @@ void local_wait_on_answer(const struct local_txn *txn, enum outcome outcome) {
         start_file_watch(txn);
     else
         filewatch_remove(&txn->store->watch, &lock->watched);
-    if (txn->reserved)
+    if (txn->turn == TURN_RESERVED)
         wait->retry_at_ms = txn->now_ms + LAZY_MS;
 }
 

@@ -17,7 +17,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "store/local/internal.h"
+#include "store/local/grant.h"
 
 enum {
     MIN_CHECK_INTERVAL_MS = 5, /* minimum time between two reads of the record */

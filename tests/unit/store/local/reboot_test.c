@@ -4,7 +4,7 @@
 
 #include <time.h>
 
-#include "store/local/internal.h"
+#include "store/local/grant.h"
 
 #define HOUR        ((int64_t)3600000)
 #define PAUSE_TOKEN "vl1:0:0:2147483647:host:"
