@@ -11,6 +11,9 @@
 #define USE_ONE  ": use one of them"
 #define NEST     ": nest one run in the other"
 #define ONE_LOCK " works with one lock only: take the others with a nested vlock run"
+#define NEST_IN_ONCE(option)                                                                     \
+    " needs an exclusive lock: nest two runs with different names, as in 'vlock run --once day " \
+    "JOB -- vlock run " option " NAME -- CMD'"
 
 static bool is_number_above_one(const char *text) {
     unsigned long long number;
@@ -63,7 +66,9 @@ static const struct conflict {
      " needs one exclusive lock that this run acquires itself" USE_ONE},
     {OF(OPT_DURING_PAUSE), OF(OPT_ONCE, OPT_HOLD_FOR, NEWEST), NULL,
      " is for a repair, which has no place among the runs of a job" USE_ONE},
-    {OF(OPT_ONCE, NEWEST), OF(OPT_SHARED, OPT_SLOTS), allows_several_holders,
+    {OF(OPT_ONCE), OF(OPT_SHARED), NULL, NEST_IN_ONCE("-s")},
+    {OF(OPT_ONCE), OF(OPT_SLOTS), allows_several_holders, NEST_IN_ONCE("--slots N")},
+    {OF(NEWEST), OF(OPT_SHARED, OPT_SLOTS), allows_several_holders,
      " needs an exclusive lock" USE_ONE},
     {OF(NEWEST), OF(OPT_LOCK), NULL, ONE_LOCK},
     {OF(OPT_ONCE, NEWEST), OF(OPT_REENTER), NULL,
