@@ -7,39 +7,39 @@
 #ifndef VLOCK_BASE_EXITS_H
 #define VLOCK_BASE_EXITS_H
 
-#define EXIT_STATUSES(X)                                                                          \
-    X(EXIT_DONE, 0, "done; for owned and locked: yes")                                            \
-    X(EXIT_NO, 1,                                                                                 \
-      "for owned and locked: no; for list --late: jobs are late; for doctor: there are warnings") \
-    X(EXIT_USAGE, 64, "usage: unknown option, bad duration, bad name")                            \
-    X(EXIT_DATA, 65,                                                                              \
-      "the token file is malformed or for another lock or store, or the "                         \
-      "lock has no expiry to extend or reset; for crontab: a bad line")                           \
-    X(EXIT_NO_TOKEN, 66,                                                                          \
-      "no token, or the named token file is missing or empty; for crontab: unreadable input")     \
-    X(EXIT_UNREACHABLE, 69, "the store cannot be reached, or did not answer in time")             \
-    X(EXIT_BUG, 70, "a bug in vlock")                                                             \
-    X(EXIT_SYSTEM, 71, "the system refused something (fork, memory, local I/O)")                  \
-    X(EXIT_CANNOT_WRITE, 73,                                                                      \
-      "the token file, the answer, or the local store's directory "                               \
-      "cannot be written")                                                                        \
-    X(EXIT_BUSY, 75,                                                                              \
-      "busy: someone else holds the lock, or a grace period blocks it, and the wait is over; "    \
-      "the run was superseded; the answer to a question was no")                                  \
-    X(EXIT_PROTOCOL, 76, "the server's reply makes no sense, or a lock file is damaged")          \
-    X(EXIT_REFUSED, 77,                                                                           \
-      "refused: password, ACL, read-only replica, a server that "                                 \
-      "takes no writes, TLS verification, a directory or token file of another user")             \
-    X(EXIT_CONFIG, 78,                                                                            \
-      "configuration: no store is set, empty or malformed URL or variable, bad configuration "    \
-      "file, unknown time zone; for list --late: no job has a schedule; --match: no lock "        \
-      "matches")                                                                                  \
-    X(EXIT_NOT_OWNED, 79,                                                                         \
-      "not owned: the token no longer holds the lock; for run: the lock was lost while the "      \
-      "command ran; for break and stop: the holder has changed")                                  \
-    X(EXIT_TIMED_OUT, 124, "run: stopped by --max-runtime")                                       \
-    X(EXIT_CANNOT_EXECUTE, 126, "run: the command cannot be executed")                            \
-    X(EXIT_NOT_FOUND, 127, "run: the command was not found")
+#define EXIT_STATUSES(X)                                                                           \
+    X(EXIT_DONE, 0, "success; for owned and locked, the answer is yes")                            \
+    X(EXIT_NO, 1,                                                                                  \
+      "for owned and locked, the answer is no; list --late has found late jobs; doctor has "       \
+      "warnings")                                                                                  \
+    X(EXIT_USAGE, 64, "usage error, such as an unknown option or a bad duration")                  \
+    X(EXIT_DATA, 65,                                                                               \
+      "bad data: the token file is malformed or belongs to another lock or store; a lock that "    \
+      "never expires cannot be extended; crontab cannot convert a line")                           \
+    X(EXIT_NO_TOKEN, 66,                                                                           \
+      "there is no token, or the token file is missing or empty; crontab cannot read its input")   \
+    X(EXIT_UNREACHABLE, 69, "the store cannot be reached, or did not answer in time")              \
+    X(EXIT_BUG, 70, "a bug in vlock")                                                              \
+    X(EXIT_SYSTEM, 71, "a system error, such as too little memory or a failed fork")               \
+    X(EXIT_CANNOT_WRITE, 73,                                                                       \
+      "vlock cannot write the token file, its output, or the directory of a local store")          \
+    X(EXIT_BUSY, 75,                                                                               \
+      "busy: the lock was still held or blocked when the wait ended; a newer run has replaced "    \
+      "this one; you have answered no to a question")                                              \
+    X(EXIT_PROTOCOL, 76,                                                                           \
+      "vlock cannot understand the lock server's reply, or a lock file is damaged")                \
+    X(EXIT_REFUSED, 77,                                                                            \
+      "refused: a wrong password, a missing permission, a lock server that accepts no writes, a "  \
+      "failed TLS verification, or another user's directory or token file")                        \
+    X(EXIT_CONFIG, 78,                                                                             \
+      "configuration error: no store is set, or a URL, variable, configuration file or time zone " \
+      "is bad; list --late has found no job with a schedule; --match has found no lock")           \
+    X(EXIT_NOT_OWNED, 79,                                                                          \
+      "lock lost: your token does not hold the lock, or the lock was lost while the command ran; " \
+      "break or stop has found that the holder has changed")                                       \
+    X(EXIT_TIMED_OUT, 124, "--max-runtime has stopped the command")                                \
+    X(EXIT_CANNOT_EXECUTE, 126, "the command cannot be executed")                                  \
+    X(EXIT_NOT_FOUND, 127, "the command was not found")
 
 enum exit_status {
 #define X(name, number, sentence) name = (number),

@@ -17,7 +17,9 @@ struct command {
     const char *usage;                   /* what follows its name: "[OPTION...] NAME DUR" */
     unsigned min_operands, max_operands; /* how many operands it takes */
     const char *summary; /* one line, for completions and as the first sentence of its help */
-    const char *text;    /* the other sentences of its help, wrapped when they are printed */
+    /* The rest of its help, which is wrapped when it is printed. An empty line ends a paragraph,
+     * and -h shows only the first paragraph. */
+    const char *text;
     const char *example; /* a command line */
 };
 

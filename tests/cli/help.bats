@@ -62,9 +62,28 @@ with_pipe() {
     [ "$(sort found | xargs)" = 'extend owned reacquire release' ]
 }
 
-@test "help run begins with its usage, at most four sentences and the example" {
-    gives 0 help run
+@test "run -h begins with its usage, at most four sentences and the example" {
+    gives 0 run -h
     [[ $(sed '1d; /^Example: /,$d' <<<"$output" | tr -cd .) =~ ^[.]{1,4}$ ]]
+    grep -qx 'I want \.\.\.' <<<"$output"
+}
+
+@test "COMMAND -h fits 35 lines of 60 columns, and has the usage, the example and the way to all options" {
+    for command in $(commands); do
+        gives 0 "$command" -h
+        (($(wc -l <<<"$output") <= 35))
+        not grep -E '.{61}| $' <<<"$output"
+        [[ ${lines[0]} == "Usage: vlock $command "* ]]
+        grep -q '^Example: .*vlock' <<<"$output"
+    done
+    for command in $(commands_on_locks); do
+        gives 0 "$command" -h
+        [ "${lines[-1]}" = "All options: vlock help $command" ]
+        "$VLOCK_BIN" "$command" --help | grep -oE '^  (-., |    )--[a-z-]+' >all
+        grep -oE '^  (-., |    )--[a-z-]+' <<<"$output" >common
+        not grep -vxFf all common
+        (($(wc -l <common) < $(wc -l <all)))
+    done
 }
 
 @test "help run explains DUR at its first use, with examples that work, and names a section that exists" {
