@@ -134,6 +134,33 @@ in line 1 already|WAIT = 2s|VLOCK_WAIT=2s
 EOF
 }
 
+@test "a line to which the line of a password has been joined is refused, and the password is not shown" {
+    for first in 'note = nightly' 'note = nightly backup' 'note = "nightly"' 'note = nightly\t' 'VLOCK_NOTE=nightly' VLOCK_NOTE= \
+        --note=nightly 'log = /var/log/' VLOCK_CACERT=ca.crt 'cacert = ca.crt ' 'prefix = ci:' 'prefix =' 'user = ci' \
+        'url = local:/l' 'url = valkeys://h?ssl_ca_certs=/ca'; do
+        echo "a password|$first"{VLOCK_PASSWORD=,VLOCK_SENTINEL_PASSWORD=,password=,sentinel-password=,--password=}hunter2
+    done | sed 's/ a password|/|/g' | are_refused
+    are_refused <<'EOF'
+a password|note = nightlypassword = hunter2|note = nightly    password = hunter2|log = logpassword = hunter2
+a password|note = nightlyexport VLOCK_PASSWORD=hunter2|note = run ETLVLOCK_PASSWORD=hunter2|NOTE=nightlyPASSWORD=hunter2
+a password|note = nightlyurl = valkey://:hunter2@h|VLOCK_LOG=logVLOCK_URL=valkey://h?password=hunter2
+EOF
+}
+
+@test "a note may mention a password, and a value in quotes may have any text" {
+    read_alike <<'EOF'
+note = 'needs VLOCK_PASSWORD=...'|note = needs VLOCK_PASSWORD=...|VLOCK_NOTE='needs VLOCK_PASSWORD=...'
+note = 'password = ... is needed'|note = password = ... is needed
+note = 'set PGPASSWORD=a, db-password=b (or "password=c")'|note = set PGPASSWORD=a, db-password=b (or "password=c")
+note = 'see-url=https://h'|note = see-url=https://h
+log = 'mypassword=1'|VLOCK_LOG="mypassword=1"
+ttl = 2m|VLOCK_TTL=2m # and set VLOCK_PASSWORD=...
+url = 'valkey://:mypassword=1@h'|url = valkey://:mypassword=1@h
+url = 'valkey://h?db=1&password=a'|url = valkey://h?db=1&password=a
+url = unix:///s\npassword = 'mypassword=1'|url = unix:///s\npassword = mypassword=1
+EOF
+}
+
 @test "URLs with semicolons between them are refused, with advice that keeps all of them" {
     for between in ' ; ' ' ;' '; '; do
         write_conf "url = unix:///a${between}unix:///b${between}unix:///c"

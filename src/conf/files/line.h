@@ -4,7 +4,8 @@
  * and YAML would not read alike is refused, because a wrong guess may name another lock.
  *
  * Existing files rely on one rule: after the exact key and a '=', a valid value counts as it
- * stands, unless it begins and ends with the same quote. So `note = "a" # b` has no comment. */
+ * stands, unless it begins and ends with the same quote. So `note = "a" # b` has no comment.
+ * The exception is a value that includes the line of a password (joined.h). */
 #ifndef VLOCK_CONF_FILES_LINE_H
 #define VLOCK_CONF_FILES_LINE_H
 
