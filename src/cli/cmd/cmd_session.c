@@ -6,6 +6,7 @@
 #include "base/output.h"
 #include "cli/command.h"
 #include "cli/context/context.h"
+#include "conf/files/config.h"
 #include "conf/settings.h"
 #include "keeper/keeper.h"
 #include "proc/interrupt.h"
@@ -55,7 +56,8 @@ int cmd_session(const struct options *options, const struct startup_state *found
     int status;
 
     if (context_init_without_name(&ctx, options, found, &why) != DONE ||
-        read_settings(&settings, &ctx, &why) != DONE || context_open_store(&ctx, &why) != DONE)
+        read_settings(&settings, &ctx, &why) != DONE ||
+        config_check_defaults(options, &why) != DONE || context_open_store(&ctx, &why) != DONE)
         return context_end(&ctx, FAILED, &why);
     ctx.messages.json = false; /* --json applies to the answers; stderr stays plain text */
     ctx.messages.forward = write_without_blocking;
