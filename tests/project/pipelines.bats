@@ -75,6 +75,24 @@ in_folder() {
     is_left_alone
 }
 
+@test "github: a job that waits for its own run's lock is told so at once, and the advised mode: check works" {
+    for scope in '' eu; do
+        job_succeeds true mode=acquire ttl=10m scope=$scope
+        job true name="$K"
+        until_true 30 has out 'this workflow run holds the lock itself'
+        shows 'mode: check'
+        kill -INT "$JOB"
+        fails "$K was not acquired"
+        job true name="$K" wait=0
+        fails "$K is busy" 'this workflow run holds the lock itself' 'mode: check'
+        not has out 'to wait longer'
+        GITHUB_RUN_ID=816 job true name="$K" wait=0
+        fails "$K is busy" 'to wait longer'
+        job_succeeds '"$VLOCK_BIN" owned "$VLOCK_NAME"' mode=check scope=$scope
+        job_succeeds true mode=release scope=$scope
+    done
+}
+
 @test "github: a further step pauses a run's lock with release --pause" {
     job_succeeds true mode=acquire ttl=10m
     job_succeeds "$(grep -o 'vlock release --pause 1d "$VLOCK_NAME"' "$TESTS/../docs/pauses.md")" mode=check
