@@ -136,7 +136,7 @@ def wait():
     # Without a note the line that shows the wait fits the terminal.
     with held("ci-3", 4120, "deploy", "--note", ""):
         terminal.enter("vlock run deploy -- ./deploy.sh")
-        waiting = terminal.see(r"waiting ([3-9]|\d\d+)s.* left$")  # a slow machine skips some
+        waiting = terminal.see(r"waiting ([3-9]|\d\d+)s.* held by .* for .*[s)]$")  # a slow machine skips some
     return [waiting, terminal.result()]
 
 

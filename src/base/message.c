@@ -102,8 +102,23 @@ void message_error_with_json(const struct messages *messages, const struct error
                                         .members = members});
 }
 
+static void print_in_lines(const struct messages *messages, const char *text) {
+    char part[LINE_BYTES];
+
+    while (*text) {
+        size_t length = strcspn(text, ";");
+
+        text_copy(part, sizeof part, text, length);
+        print_line(messages, &(struct line){.level = "note", .text = part});
+        text += length + strspn(text + length, "; ");
+    }
+}
+
 void message_error(const struct messages *messages, const struct error *why) {
-    message_error_with_json(messages, why, (int)why->status, NULL);
+    if (why->detail == DETAIL_NO_STORE && !messages->json)
+        print_in_lines(messages, why->text);
+    else
+        message_error_with_json(messages, why, (int)why->status, NULL);
 }
 
 void message_note(const struct messages *messages, const char *format, ...) {

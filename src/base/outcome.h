@@ -64,7 +64,8 @@ enum error_detail {
     DETAIL_NAME_MISMATCH,     /* the server's certificate is for another name */
     DETAIL_UNKNOWN_CA,        /* no trusted CA has signed the server's certificate */
     DETAIL_CLIENT_CERT,       /* the client's certificate is missing or was refused */
-    DETAIL_NO_BOOT_ID         /* the kernel's boot id cannot be read */
+    DETAIL_NO_BOOT_ID,        /* the kernel's boot id cannot be read */
+    DETAIL_NO_STORE /* no store is set. People get a line for each part of the text up to a ';' */
 };
 
 struct error {

@@ -68,6 +68,13 @@ void live_line_erase(struct live_line *line) {
         output_stderr(bytes, format_erase_sequence(line, bytes, sizeof bytes), WRITE_TIMEOUT_MS);
 }
 
+bool live_line_fits(const struct messages *messages, const char *text) {
+    unsigned room = terminal_columns(STDERR_FILENO);
+    char bytes[LIVE_BYTES];
+
+    return message_format_to_width(messages, bytes, sizeof bytes, text, room + 1) < room;
+}
+
 bool live_line_show(struct live_line *line, const struct messages *messages, const char *text) {
     char bytes[LIVE_BYTES];
     size_t length = line->shown ? format_erase_sequence(line, bytes, sizeof bytes) : 0;

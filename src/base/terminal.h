@@ -32,6 +32,9 @@ bool live_line_is_possible(const struct messages *messages);
  * if the terminal does not accept the write without blocking. */
 bool live_line_show(struct live_line *line, const struct messages *messages, const char *text);
 
+/* Returns true if live_line_show() would show all of `text`. */
+bool live_line_fits(const struct messages *messages, const char *text);
+
 /* Erases the line, if there is one. */
 void live_line_erase(struct live_line *line);
 

@@ -17,19 +17,21 @@
 #include "store/store.h"
 
 #define HOLDER_UNNAMED "a vlock with --token"
+#define HOLDER_EXPIRES ", expires in "
 
-enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 80, HOLDER_BYTES = 768 };
+enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 96, HOLDER_BYTES = 768 };
 
 /* Writes the holder phrase, the same in every message, into `text` (`size` bytes):
- *     held by HOST pid PID for SPAN (NOTE), LEFT left
+ *     held by HOST pid PID for SPAN (NOTE), EXPIRY
  *     held by 'fc1e...' (no vlock token), never expires
  *     kept by HOST until 14:05:00 (NOTE)      after the command of run --hold-for
  *     paused by USER on HOST until 14:05:00 (WHY)
- *     held shared by HOST pid PID for SPAN (NOTE), LEFT left
- *     held in slot 1 of 3 by HOST pid PID for SPAN (NOTE), LEFT left
- *     all 3 slots are taken, by HOST pid PID for SPAN (NOTE) and 2 more, LEFT left
- *     held by 4 that share it: HOST pid PID for SPAN (NOTE) and 3 more, LEFT left
- *     held by HOST pid PID (NOTE) (being stopped), LEFT left
+ *     held shared by HOST pid PID for SPAN (NOTE), EXPIRY
+ *     held in slot 1 of 3 by HOST pid PID for SPAN (NOTE), EXPIRY
+ *     all 3 slots are taken, by HOST pid PID for SPAN (NOTE) and 2 more, EXPIRY
+ *     held by 4 that share it: HOST pid PID for SPAN (NOTE) and 3 more, EXPIRY
+ *     held by HOST pid PID (NOTE) (being stopped), EXPIRY
+ * EXPIRY is "expires in 59s unless renewed": "59s left" would read as the time that the job needs.
  * A lock that is free or reserved, and a key that holds no lock, have sentences of their own. */
 void holder_describe(char *text, size_t size, const struct answer *answer);
 
@@ -69,9 +71,10 @@ void holder_describe_refusal(char *text, size_t size, const struct answer *answe
 void holder_describe_share(char *text, size_t size, const struct holding *share);
 
 /* Describes the holder, as holder_describe() does, for a command whose token does not hold the
- * lock. If the lock is free, the text lists the usual causes, including eviction if `on_server`. */
+ * lock. `has_lapsed`: that token was the last holder, and nobody has released the lock. On a
+ * server, an evicted lock looks like one that has expired. */
 void holder_describe_not_owned(char *text, size_t size, const struct answer *answer,
-                               bool on_server);
+                               bool has_lapsed, bool on_server);
 
 /* Describes how this process lost its lock, as in "the lock was taken over by web1 pid 7 (NOTE)".
  * `answer` is the store's reply that reported the loss. `expired`: the lease had ended when the

@@ -83,7 +83,8 @@ enum outcome lock_release_outcome(const struct lock *lock, const struct store_ev
         holder_describe_loss(holder, sizeof holder, &by->answer,
                              lock_has_expired(lock, clock_now_ms()));
         return error_set(why, LOST, EXIT_NOT_OWNED, "%s: %s",
-                         lock->adopted ? "released or lost" : "not owned at the release", holder);
+                         lock->adopted ? "released or lost" : "lock lost before the release",
+                         holder);
     }
     if (by->outcome != DONE)
         *why = by->why;

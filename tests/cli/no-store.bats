@@ -5,7 +5,7 @@ load ../lib/helpers
 
 setup_file() { start_store local; }
 
-NO_STORE=('no store is set' "this user alone, add '-u local:'" "write 'url = valkey://HOST' into /etc/vlock/vlock.conf")
+NO_STORE=('no store is set' "to try vlock, add '-u local:'" "write 'url = valkey://HOST' into /etc/vlock/vlock.conf")
 
 # with_system_file LINE...: lets `vlock` and `gives` see these lines as /etc/vlock/vlock.conf, and no VLOCK_URL.
 with_system_file() {
@@ -36,9 +36,19 @@ with_system_file() {
     [ -z "$stderr" ]
 }
 
+@test "the message for a missing store has three short lines, and is one object with --json" {
+    unset VLOCK_URL
+    gives 78 run job -- true
+    (($(wc -l <<<"$stderr") == 3))
+    not grep -Ev '^vlock: job: .{1,80}$' <<<"$stderr"
+    gives 78 run --json job -- true
+    jq -se 'length == 1 and .[0].error == "config" and (.[0].message | contains("One machine"))' <<<"$stderr"
+}
+
 @test "the advised directory keeps two users apart" {
     unshare -m true 2>/dev/null || skip 'only root can stand in for /var/lib'
     unset VLOCK_URL
+    with_system_file 'url = local:'
     gives 78 locked "$K"
     [[ $stderr =~ \'url\ =\ (local:[^\']*)\'.*sudo\ (install.*) ]]
     # shellcheck disable=SC2016 # of the shell inside
@@ -66,7 +76,7 @@ with_system_file() {
     says "${NO_STORE[@]}"
     grep -qE '^url +\(none\)' <<<"$output"
     gives 78 doctor
-    [[ $output == *'no store is set'*"do: for a first try"*'/etc/vlock/vlock.conf'* ]]
+    [[ $output == *'no store is set'*"do: to try vlock"*'/etc/vlock/vlock.conf'* ]]
 }
 
 @test "a token file names the store, so later commands need no other setting" {

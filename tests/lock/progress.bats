@@ -67,7 +67,7 @@ hold() { # for another process than this shell, whose own runs would get further
     give_back
     ends 0 "${WAITER[A]}"
     says_lines err.A \
-        "vlock: $K: waiting, 2nd of 2: held by $(uname -n) pid $HOLDER_PID for [0-9.]+m?s \(why\), (59m[0-9]+s|1h) left" \
+        "vlock: $K: waiting, 2nd of 2: held by $(uname -n) pid $HOLDER_PID for [0-9.]+m?s \(why\), expires in (59m[0-9]+s|1h) unless renewed" \
         "vlock: $K: taken after ([0-9.]+m)?[0-9.]+s"
     [ ! -s err.quiet ]
 }
@@ -108,7 +108,7 @@ hold() { # for another process than this shell, whose own runs would get further
         # shellcheck disable=SC2086 # words
         gives_in_time 75 $command "$K" "${words[@]}"
         [[ $stderr == *"$K: waiting"*$'\n'* ]]
-        [[ ${stderr##*$'\n'} == *"held by $(uname -n) pid $HOLDER_PID "*'(why), '*'left: gave up after 4.5s: wait longer with -w' ]]
+        [[ ${stderr##*$'\n'} == *"held by $(uname -n) pid $HOLDER_PID "*'(why), '*'unless renewed: gave up after 4.5s: wait longer with -w' ]]
     done
 }
 
@@ -122,7 +122,7 @@ hold() { # for another process than this shell, whose own runs would get further
     give_back
     until_true 30 has err.B 'still waiting after'
     cat err.B
-    grep -q "still waiting after [12][0-9]s, 1st of 1: held by $(uname -n) pid ${WAITER[A]} for .* left" err.B
+    grep -q "still waiting after [12][0-9]s, 1st of 1: held by $(uname -n) pid ${WAITER[A]} for .* unless renewed" err.B
     until_true 60 grep -q 'still waiting after 3[0-9]s' err.B
     [ "$(grep -c waiting err.B)" -le 4 ] # the next line comes after a minute
     rm hold.A

@@ -235,13 +235,14 @@ END
     [ ! -e token ]
 }
 
-@test "after a keeper has released the lock, later commands name its process as a cause, beside the TTL" {
+@test "after a keeper has released the lock, later commands name its process as a cause, and not the TTL" {
     sh -c '"$VLOCK_BIN" acquire --keep-alive=$$ --token-file token "$K"; :'
     await_keepers
     for command in "run $K true" "extend $K 1m" "reacquire $K" "release $K"; do
         # shellcheck disable=SC2086 # several words
         gives 79 --token-file token $command
-        says 'a longer -t' --keep-alive
+        says 'released already' '--keep-alive when its process exited'
+        hides 'a longer -t'
     done
 }
 

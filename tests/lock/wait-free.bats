@@ -67,7 +67,7 @@ expire_before_frozen_waiter() {
     expire_before_frozen_waiter
     gives 75 wait -n "$K"
     says 'reserved for waiters'
-    hides left
+    hides left 'expires in'
     session
     asks 75 busy wait -n "$K"
     asks 1 no locked "$K"

@@ -29,7 +29,7 @@ shows_lines() {
     observe sh "$TESTS/../packaging/pictures.sh" "$VLOCK_BIN" pictures
     [ "$status" -eq 0 ]
     shows_lines pictures/wait.svg 'A run that waits.*' '\$ vlock run deploy -- ./deploy.sh' \
-        'vlock: deploy: waiting [0-9]+s, 1st of 1, held by ci-3 pid [0-9]+ for .* left' \
+        'vlock: deploy: waiting [0-9]+s, 1st of 1, held by ci-3 pid [0-9]+ for .*' \
         '\$ vlock run deploy -- ./deploy.sh' 'vlock: deploy: taken after .*' 'version 2.5 is live'
     shows_lines pictures/list.svg '\$ vlock list' 'NAME +HOLDER .*' 'backup +db-1:.*' \
         'deploy +ci-3:.* 2 +v2.4' '\$ vlock status deploy' 'deploy: held' ' +1\. +ci-7 pid .*' \

@@ -43,7 +43,7 @@ each_token_form_gives() {
     gives 0 extend --token-file token --replace "$K" 10ms
     until_true 30 is_free "$K"
     each_token_form_gives 79 touch ran
-    says 'not run' 'it is free'
+    says 'not run' 'it has expired'
     gives 0 acquire -t 1h --token-file other "$K"
     each_token_form_gives 79 touch ran
     says 'held by'

@@ -156,7 +156,8 @@ static enum outcome describe_already_done(const struct acquisition *acq, struct 
         strftime(until, sizeof until, "%Y-%m-%d %H:%M:%S %Z", &local);
     holder_format_when(when, acq->holder.grant.since_ms);
     return error_set(why, HELD, EXIT_DONE,
-                     "already done by the run of %s: --once holds it back until %s", when, until);
+                     "already done by the run of %s: --once skips the command until %s", when,
+                     until);
 }
 
 bool acquire_result_has_lower_serial(const struct acquisition *acq) {
@@ -191,8 +192,8 @@ static enum outcome describe_superseded_by_newer_run(const struct acquisition *a
             why, HELD, EXIT_BUSY,
             "superseded by a newer run, which has given up since: start this one again");
     return error_set(why, HELD, EXIT_BUSY,
-                     "superseded by %s%s, which began later: only the newest run with --latest "
-                     "stays",
+                     "superseded by %s%s, which began later: with --latest, only the newest waiter "
+                     "gets the lock",
                      who, note);
 }
 

@@ -32,7 +32,7 @@ static enum outcome send_extend(struct context *ctx, int64_t ms, struct error *w
     if (outcome != LOST)
         return outcome;
     context_describe_loss(ctx, &answer, holder);
-    return error_set(why, LOST, EXIT_NOT_OWNED, "not owned, nothing extended: %s", holder);
+    return error_set(why, LOST, EXIT_NOT_OWNED, "lock lost, nothing extended: %s", holder);
 }
 
 static enum outcome extend_lease(struct context *ctx, struct error *why) {
