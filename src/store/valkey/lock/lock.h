@@ -339,4 +339,9 @@ bool valkey_must_wait_for_holder_to_reclaim(const struct valkey_lock *lock, int6
                                             enum verdict verdict, struct answer *answer,
                                             const struct reply_extras *extras);
 
+/* Returns true if the server has refused a token because it has no record of any grant, as after a
+ * flush, and the holder with that token may be about to reclaim the lock. */
+bool valkey_may_follow_flush(const struct valkey_lock *lock, enum verdict verdict,
+                             const struct answer *answer, const struct reply_extras *extras);
+
 #endif
