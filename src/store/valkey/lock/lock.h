@@ -59,6 +59,7 @@ struct wait {
 struct watch_state {
     bool sure;                       /* the last request was answered DONE */
     bool check_refused;              /* the server refused a command of the last key check */
+    bool has_check_behind;           /* a key check follows the last script, and has no reply yet */
     int64_t asked_ms, left_ms;       /* when that request was sent, and the TTL in its answer */
     int64_t checked_ms, check_at_ms; /* the last key check; the next one, or CLOCK_NEVER */
     int64_t alarm_at_ms;             /* when to report that the lock may be lost, or CLOCK_NEVER */
@@ -82,7 +83,7 @@ struct own_grant {
     unsigned untracked_on;
     /* What the server has announced first since the grant was last seen. A change of the key may
      * be a break, a stop or a release, whose record a later flush removes. */
-    enum { HEARD_NOTHING, HEARD_CHANGE, HEARD_FLUSH } heard;
+    enum heard { HEARD_NOTHING, HEARD_CHANGE, HEARD_FLUSH } heard;
     bool may_be_released; /* a release was not answered */
     bool is_unproven;     /* reclaimed on a server whose identity is not verified yet */
 };
@@ -254,8 +255,9 @@ void valkey_wait_retry_by(struct valkey_lock *lock, int64_t at_ms);
 /* Handles a message that the server has pushed. */
 void valkey_on_push(struct valkey *v, struct node *node, const redisReply *push);
 
-/* Handles the change of a tracked key. A NULL `key` stands for all keys of the node. */
-void valkey_on_key_change(const struct valkey *v, struct node *node, const char *key,
+/* Handles the change of a tracked key. `writer` is the lock of this process that has changed it, or
+ * NULL. */
+void valkey_on_key_change(const struct valkey *v, const struct valkey_lock *writer, const char *key,
                           size_t length);
 
 /* Handle an error reply to a waiter's SSUBSCRIBE, and to its commands for key tracking. */
@@ -275,6 +277,10 @@ void valkey_watch_on_request_end(struct valkey_lock *lock, enum outcome outcome,
  * again. */
 void valkey_watch_listen(struct valkey_lock *lock);
 bool valkey_watch_poll_for_loss(struct valkey_lock *lock);
+
+/* Call it directly after a script was sent. If the lock is held, and the script `keeps_grant`, sends
+ * a key check in the same write. */
+void valkey_watch_behind_script(struct valkey_lock *lock, bool keeps_grant);
 
 /* Handles a change of the held key: schedules another key check. */
 void valkey_watch_on_key_change(struct valkey_lock *lock);
@@ -300,6 +306,9 @@ bool valkey_sends_remembered_pause(const struct valkey_lock *lock);
 /* Returns true if the request needs the server's run id, and whether the server has just
  * started. */
 bool valkey_needs_restart_info(const struct valkey_lock *lock);
+
+/* Records a change of the key or a flush, unless one has come since the grant was last seen. */
+void valkey_reclaim_note(struct valkey_lock *lock, enum heard heard);
 
 /* Updates lock->own, the record of our grant, from the outcome of a finished request. */
 void valkey_reclaim_on_request_end(struct valkey_lock *lock, enum outcome outcome,
