@@ -5,6 +5,7 @@
 load ../lib/helpers
 load ../lib/queues
 load ../lib/holders
+load ../lib/session
 
 use_topology() {
     export STORE=$1
@@ -74,3 +75,21 @@ check_failover() {
 
 @test "a semaphore keeps its holders and waiter through a cluster failover, with --min-replicas" { check_failover cluster; }
 @test "a semaphore keeps its holders and waiter through a Sentinel failover, with --min-replicas" { check_failover sentinel; }
+
+@test "a semaphore is not blocked after a planned cluster failover if its holders release before the waiter is back" {
+    use_topology cluster
+    enter A -w 10m -t 1h --slots 2 "$K"
+    session -t 1h
+    asks 0 acquired acquire -w 10m --slots 2 "$K"
+    line_up W --slots 2 "$K"
+    stop_them W
+    rig failover planned "$K"
+    # The first release pauses the queue, so that W can come back. Make that pause last for the second release.
+    leave A
+    cli hset "$(beside "$K" fence)" pause $((($(date +%s) + 3600) * 1000))
+    asks 0 released release "$K"
+    cli hdel "$(beside "$K" fence)" pause
+    go_on W
+    gets_in W
+    leave W
+}
