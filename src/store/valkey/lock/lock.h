@@ -81,9 +81,11 @@ struct own_grant {
     char serial[TEXT_DECIMAL_BYTES];
     /* the connection on which the grant has arrived, until its key is tracked there; or 0 */
     unsigned untracked_on;
+    unsigned heard_on; /* the connection on which `heard` has arrived */
     /* What the server has announced first since the grant was last seen. A change of the key may
      * be a break, a stop or a release, whose record a later flush removes. */
     enum heard { HEARD_NOTHING, HEARD_CHANGE, HEARD_FLUSH } heard;
+    bool lacks_pause; /* there was no memory for `unless` */
     bool may_be_released; /* a release was not answered */
     bool is_unproven;     /* reclaimed on a server whose identity is not verified yet */
 };
