@@ -111,6 +111,18 @@ start_late() {
     done
 }
 
+@test "a late script that has read its loss is stopped, even if the server then falls silent" {
+    own_server
+    finish_step
+    start_late ./locked -vv -t 2h --reply-timeout 2 "$K"
+    until_true 30 has err 'CLIENT CACHING'
+    # A server holds back a renewal while writes are paused, but answers a read.
+    printf '%s\n' multi "del $K" 'client pause 3600000 write' exec | cli_raw
+    until_true 30 is_over "$LATE"
+    ends 79 "$LATE"
+    has err '> EVALSHA renew'
+}
+
 @test "a late script that may not write is stopped if a restart has lost its lock" {
     reader=(--user reader on '>password' '~*' '&*' +@all -@write)
     own_server "${reader[@]}"

@@ -85,7 +85,7 @@ struct own_grant {
     /* What the server has announced first since the grant was last seen. A change of the key may
      * be a break, a stop or a release, whose record a later flush removes. */
     enum heard { HEARD_NOTHING, HEARD_CHANGE, HEARD_FLUSH } heard;
-    bool lacks_pause; /* there was no memory for `unless` */
+    bool lacks_pause;     /* there was no memory for `unless` */
     bool may_be_released; /* a release was not answered */
     bool is_unproven;     /* reclaimed on a server whose identity is not verified yet */
 };
@@ -280,8 +280,8 @@ void valkey_watch_on_request_end(struct valkey_lock *lock, enum outcome outcome,
 void valkey_watch_listen(struct valkey_lock *lock);
 bool valkey_watch_poll_for_loss(struct valkey_lock *lock);
 
-/* Call it directly after a script was sent. If the lock is held, and the script `keeps_grant`, sends
- * a key check in the same write. */
+/* Call it directly after a script was sent. If the lock is held, and the script `keeps_grant`,
+ * sends a key check in the same write. */
 void valkey_watch_behind_script(struct valkey_lock *lock, bool keeps_grant);
 
 /* Handles a change of the held key: schedules another key check. */
@@ -330,6 +330,7 @@ enum answered { ANSWERED_REQUEST, ANSWERED_RECLAIM, ANSWERED_OTHER };
 enum reclaim_step {
     RECLAIM_NOTHING,   /* the answer stands */
     RECLAIM_ASK_AGAIN, /* a holder's peek has become a renewal: send it */
+    RECLAIM_ASK_WHY,   /* likewise, but the loss is final: the renewal only learns its cause */
     RECLAIM_SEND,      /* send scripts/reclaim.lua */
     RECLAIM_DONE       /* the grant is back: send the request again */
 };

@@ -100,6 +100,11 @@ void valkey_barrier_drop_answer(struct valkey_lock *lock);
 
 /* ---- end.c ---- */
 
+/* Saves `answer` as the lock's deferred answer. Unless it `has_other_holder`, its holder is the
+ * request's token. */
+void valkey_save_deferred_answer(struct valkey_lock *lock, const struct answer *answer,
+                                 bool has_other_holder);
+
 /* Puts the lock's deferred answer into *out, as DONE. */
 void valkey_restore_deferred_answer(const struct valkey_lock *lock, struct store_event *out);
 
