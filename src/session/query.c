@@ -69,6 +69,7 @@ static void send_query(struct session *s, struct query *query) {
         free_wait_fill_request(&query->state, query->task->name, &query->request);
     query->request.waits = query->listens && query->state.listens;
     query->request.retry.will_wait = query->task->verb == VERB_WAIT && deadline_ms == CLOCK_NEVER;
+    query->request.retry.awaits_holder = query->task->verb == VERB_OWNED;
     query->request.retry.patient =
         now_ms < deadline_ms && (deadline_ms != CLOCK_NEVER || query->replied);
     if (query->request.retry.patient || query->request.retry.will_wait)
