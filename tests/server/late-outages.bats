@@ -113,14 +113,18 @@ start_late() {
 
 @test "a late script that has read its loss is stopped, even if the server then falls silent" {
     own_server
+    start_proxy
     finish_step
-    start_late ./locked -vv -t 2h --reply-timeout 2 "$K"
-    until_true 30 has err 'CLIENT CACHING'
-    # A server holds back a renewal while writes are paused, but answers a read.
-    printf '%s\n' multi "del $K" 'client pause 3600000 write' exec | cli_raw
-    until_true 30 is_over "$LATE"
+    start_late ./locked -vv -t 2h -u "$PROXY_URL" --reply-timeout 2 "$K"
+    until_true 30 has "$PROXY/log" HGET
+    cli script flush
+    gives 0 locked "$K" # loads peek.lua, so that only the renewal that asks for the cause needs EVAL
+    rule late =EVAL
+    gives 0 break --yes "$K"
+    until_true 30 has "$PROXY/log" fired
+    freeze "$SERVER_PID"
     ends 79 "$LATE"
-    has err '> EVALSHA renew'
+    kill -CONT "$SERVER_PID"
 }
 
 @test "a late script that may not write is stopped if a restart has lost its lock" {
