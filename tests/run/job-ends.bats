@@ -22,11 +22,12 @@ until [ -e end ]; do sleep 0.1; done
 : >"$1.done"
 SH
     # server NAME SOCKET...: listens on these Unix sockets, writes its PID to NAME.pid, and runs until ./end exists.
+    # ./@NAME is an abstract socket.
     find_python
     install /dev/stdin "$BATS_FILE_TMPDIR/bin/server" <<PY
 #!$(command -v "$PYTHON")
 import os, socket, sys, time
-sockets = [socket.create_server(path, family=socket.AF_UNIX) for path in sys.argv[2:]]
+sockets = [socket.create_server(path.replace('./@', chr(0)), family=socket.AF_UNIX) for path in sys.argv[2:]]
 print(os.getpid(), file=open(sys.argv[1] + '.pid', 'w'), flush=True)
 while not os.path.exists('end'):
     time.sleep(0.1)
@@ -72,13 +73,13 @@ lasts() {
     for i in {1..20}; do has_ended "$i"; done
 }
 
-# The names are those of PowerShell 7.6 on .NET, OpenJDK 25 and Python 3.14.
+# The names are those of PowerShell 7.6 on .NET, OpenJDK 25 and Python 3.14 and 3.9.
 # bats test_tags=same
 @test "the private socket of a runtime makes no server, but another socket beside it does" {
     declare -A mains
     mkdir pymp-jlg8rene
     for socket in dotnet-diagnostic-11466-65316-socket CoreFxPipe_PSHost.DD9DAB21.11466.None.pwsh \
-        .java_pid11467.tmp pymp-jlg8rene/sock-20db1e9bc3f0; do
+        .java_pid11467.tmp pymp-jlg8rene/sock-20db1e9bc3f0 "@listener-$$-0"; do
         name=${socket//[^a-z]/}
         ALIVE=$name.alive supervised "$VLOCK_BIN" run "$K-$name" -- \
             sh -c 'server "$0" "./$1" >log 2>&1 & until [ -s "$0.pid" ]; do sleep 0.05; done' "$name" "$socket"
@@ -87,6 +88,10 @@ lasts() {
     done
     supervised "$VLOCK_BIN" run "$K" -- \
         sh -c 'server real ./.java_pid1.tmp ./app >log 2>&1 & until [ -s real.pid ]; do sleep 0.05; done'
+    ends 0 "$MAIN"
+    [ ! -s err ]
+    ALIVE=like.alive supervised "$VLOCK_BIN" run "$K" -- \
+        sh -c 'server like "./@listener-$$-0-app" >log 2>&1 & until [ -s like.pid ]; do sleep 0.05; done'
     ends 0 "$MAIN"
     [ ! -s err ]
     lasts 1 is_alive real
