@@ -154,7 +154,7 @@ static enum outcome read_credential(const struct url_parser *r, const struct par
 
 /* Validates the decoded `value`, and rewrites it in the syntax of the equivalent option. Returns
  * NULL, or advice on what the value should be. */
-static const char *convert_to_option_value(enum meaning meaning, char *value) {
+static const char *validate_and_rewrite_value(enum meaning meaning, char *value) {
     const char *word = value + (strncasecmp(value, "cert_", 5) == 0 ? 5 : 0);
     int64_t ms;
 
@@ -184,7 +184,7 @@ static enum outcome read_option_parameter(const struct url_parser *r, const stru
     query->text[used] = used ? '&' : '?';
     if (text_copy(query->text + used + 1, sizeof query->text - used - 1, pair.at, pair.length) &&
         decode_query_value(to, value.length + 1, value))
-        fault = convert_to_option_value(p->meaning, to);
+        fault = validate_and_rewrite_value(p->meaning, to);
     query->value_at[p->option] = (uint16_t)(used + 1);
     if (!fault)
         return DONE;
