@@ -1,12 +1,12 @@
 /* info.c - reads the fields of INFO and the answers to CONFIG GET. */
 #include "cli/doctor/info.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/text.h"
 #include "cli/doctor/sync_conn.h"
+#include "store/valkey/rules/server_info.h"
 
 void info_load(struct doctor *d) {
     static const char *const info[] = {"INFO", NULL};
@@ -27,17 +27,7 @@ void info_load(struct doctor *d) {
 }
 
 bool info_field(const struct doctor *d, const char *name, char *value, size_t size) {
-    size_t length = strlen(name);
-    const char *at = d->server->info;
-
-    while (at && (strncmp(at, name, length) != 0 || at[length] != ':')) {
-        at = strchr(at, '\n');
-        at = at ? at + 1 : NULL;
-    }
-    if (size)
-        *value = '\0';
-    return at &&
-           (size == 0 || text_copy(value, size, at + length + 1, strcspn(at + length + 1, "\r\n")));
+    return server_info_copy(d->server->info, name, value, size);
 }
 
 long long info_parse_number(const char *text) {
@@ -52,32 +42,18 @@ long long info_number(const struct doctor *d, const char *name) {
     return info_field(d, name, text, sizeof text) ? info_parse_number(text) : -1;
 }
 
-/* Returns true if a line "slaveN" of INFO is about a server that could replace the primary. A
- * backup has no port, and a full sync may have a second line. Hosted services hide both the address
- * and the port of their replicas. */
-static bool is_replica(const char *line) {
-    return (!strstr(line, ",port=0,") || text_begins(line, "ip=0.0.0.0,")) &&
-           !strstr(line, "type=rdb-channel");
-}
-
 /* Counts the lines, because connected_slaves also includes a slot migration, which has none. */
 struct connected_replicas info_replicas(const struct doctor *d) {
-    long long links = info_number(d, "connected_slaves");
-    struct connected_replicas replicas = {.count = links < 0 ? -1 : 0};
+    struct connected_replicas replicas = {.count = 0};
+    struct listed_replica replica;
 
-    for (long long i = 0; i < links; i++) {
-        char name[32], line[2 * ENDPOINT_TEXT_BYTES];
-
-        snprintf(name, sizeof name, "slave%lld", i);
-        if (!info_field(d, name, line, sizeof line))
-            break;
-        if (!is_replica(line))
-            continue;
-        replicas.count++;
-        replicas.in_full_sync |= strstr(line, "state=wait_bgsave") ||
-                                 strstr(line, "state=send_bulk") ||
-                                 strstr(line, "state=bg_transfer");
-    }
+    if (info_number(d, "connected_slaves") < 0)
+        return (struct connected_replicas){.count = -1};
+    for (const char *at = d->server->info; server_info_next_replica(&at, &replica);)
+        if (replica.can_take_over) {
+            replicas.count++;
+            replicas.in_full_sync |= replica.in_full_sync;
+        }
     return replicas;
 }
 

@@ -2,51 +2,26 @@
 #include "store/valkey/rules/replica_rule.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/clock.h"
-#include "base/text.h"
-
-/* Returns the value after `name` in the line that begins at `line`, or NULL. */
-static const char *find_field(const char *line, const char *name) {
-    const char *at = memmem(line, strcspn(line, "\r\n"), name, strlen(name));
-
-    return at ? at + strlen(name) : NULL;
-}
-
-/* Returns the offset in a line "slaveN:..." of INFO if that replica is in sync, and otherwise 0.
- * A replica that still loads a full sync is online, but has the offset 0. So has a client that only
- * copies the replication stream. Kvrocks shows no state, and its `lag` counts writes, not
- * seconds. */
-static int64_t offset_if_in_sync(const char *line) {
-    const char *state = find_field(line, ",state="), *offset = find_field(line, ",offset=");
-    const char *lag = find_field(line, ",lag=");
-
-    if (!offset || !lag)
-        return 0;
-    if (state &&
-        (!text_begins(state, "online,") || strtoll(lag, NULL, 10) >= REPLICA_STALL_MS / 1000))
-        return 0;
-    return strtoll(offset, NULL, 10);
-}
+#include "store/valkey/rules/server_info.h"
 
 struct replication replica_parse_info(const char *info) {
-    static const char own[] = "master_repl_offset:";
-    const char *at = strstr(info, own);
-    struct replication found = {.primary_offset = at ? strtoll(at + strlen(own), NULL, 10) : 0};
+    const char *own = server_info_find(info, "master_repl_offset");
+    struct replication found = {.primary_offset = own ? strtoll(own, NULL, 10) : 0};
+    struct listed_replica replica;
 
-    if (strstr(info, "role:slave")) /* it was demoted, and its replicas copy another primary */
+    if (server_info_is_replica(info)) /* it was demoted, and its replicas copy another primary */
         return (struct replication){0};
-    found.stops_if_cut_off = strstr(info, "min_slaves_good_slaves:") != NULL;
-    for (at = strstr(info, "\nslave"); at; at = strstr(at + 1, "\nslave")) {
-        int64_t offset = offset_if_in_sync(at + 1);
-
-        if (offset <= 0)
+    found.stops_if_cut_off = server_info_find(info, "min_slaves_good_slaves") != NULL;
+    /* WAIT counts each acknowledgement, even from a replica that cannot take over. */
+    while (server_info_next_replica(&info, &replica)) {
+        if (replica.offset <= 0 || replica.silent_s >= REPLICA_STALL_MS / 1000)
             continue;
-        if (!found.in_sync++ || offset < found.slowest_offset)
-            found.slowest_offset = offset;
-        if (offset > found.fastest_offset)
-            found.fastest_offset = offset;
+        if (!found.in_sync++ || replica.offset < found.slowest_offset)
+            found.slowest_offset = replica.offset;
+        if (replica.offset > found.fastest_offset)
+            found.fastest_offset = replica.offset;
     }
     return found;
 }

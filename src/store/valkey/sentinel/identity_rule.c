@@ -3,48 +3,26 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
-#include "base/text.h"
+#include "store/valkey/rules/server_info.h"
 
 /* ---- INFO ---- */
 
-/* Returns a pointer to the text after `head` in `info`, which is not terminated at the end of the
- * line; "" if `head` is missing. */
-static const char *find_info_value(const char *info, const char *head) {
-    const char *at = strstr(info, head);
-
-    return at ? at + strlen(head) : "";
-}
-
-static bool info_field_equals(const char *info, const char *head, const char *wanted) {
-    const char *value = find_info_value(info, head);
-
-    return strcspn(value, "\r\n") == strlen(wanted) &&
-           strncasecmp(value, wanted, strlen(wanted)) == 0;
-}
-
 /* Copies an id from INFO. An id of all zeros means that the server has none, and becomes "". */
-static void copy_id(char id[SENTINEL_RUN_BYTES], const char *value) {
-    size_t length = strcspn(value, "\r\n");
-
-    if (strspn(value, "0") == length || !text_copy(id, SENTINEL_RUN_BYTES, value, length))
+static void copy_id(char id[SENTINEL_RUN_BYTES], const char *info, const char *name) {
+    if (!server_info_copy(info, name, id, SENTINEL_RUN_BYTES) || !id[strspn(id, "0")])
         *id = '\0';
 }
 
 struct server_facts identity_read_info(const char *info) {
-    struct server_facts server = {.answered = info != NULL, .up_s = -1};
-    const char *up;
+    const char *up = server_info_find(info, "uptime_in_seconds");
+    struct server_facts server = {.answered = info != NULL,
+                                  .up_s = up ? strtoll(up, NULL, 10) : -1,
+                                  .is_primary = server_info_is_primary(info)};
 
-    if (!info)
-        return server;
-    up = find_info_value(info, "\nuptime_in_seconds:");
-    if (*up)
-        server.up_s = strtoll(up, NULL, 10);
-    server.is_primary = info_field_equals(info, "\nrole:", "master");
-    copy_id(server.run, find_info_value(info, "\nrun_id:"));
-    copy_id(server.history, find_info_value(info, "\nmaster_replid:"));
-    copy_id(server.former, find_info_value(info, "\nmaster_replid2:"));
+    copy_id(server.run, info, "run_id");
+    copy_id(server.history, info, "master_replid");
+    copy_id(server.former, info, "master_replid2");
     return server;
 }
 
@@ -52,11 +30,11 @@ struct server_facts identity_read_info(const char *info) {
  * previous primary. */
 bool identity_read_replica_info(const char *info, const struct endpoint *primary,
                                 char history[SENTINEL_RUN_BYTES]) {
-    if (!info_field_equals(info, "\nmaster_host:", primary->host) ||
-        !info_field_equals(info, "\nmaster_port:", primary->port) ||
-        !info_field_equals(info, "\nmaster_link_status:", "up"))
+    if (!server_info_is(info, "master_host", primary->host) ||
+        !server_info_is(info, "master_port", primary->port) ||
+        !server_info_is(info, "master_link_status", "up"))
         return false;
-    copy_id(history, find_info_value(info, "\nmaster_replid:"));
+    copy_id(history, info, "master_replid");
     return true;
 }
 
