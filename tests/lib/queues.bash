@@ -247,7 +247,8 @@ own_server() {
 start_again() {
     local program=("$SERVER_KIND-server" --bind 127.0.0.1 -::1)
     [ "$SERVER" != old-redis ] || program=("$OLD_REDIS" --bind 127.0.0.1)
-    setpriv --pdeathsig KILL "${program[@]}" --port "$PORT" \
+    cluster_bus_options "${program[0]}" "$@"
+    setpriv --pdeathsig KILL "${program[@]}" --port "$PORT" "${BUS_OPTIONS[@]}" \
         --unixsocket "$SOCK" --save '' --dir "${SOCK%/*}" "${SERVER_TLS[@]}" "$@" \
         >>"${SOCK%/*}/log" 2>&1 3>&- &
     export SERVER_PID=$!

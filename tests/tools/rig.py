@@ -511,6 +511,9 @@ class Cluster(Replicated):
 
     def _configure_roles(self):
         count, lines = self.shard_count, {}
+        # From version 8.12, Redis needs this for a bus without TLS. A server without the option would refuse it.
+        with open(shutil.which(self.program), "rb") as program:
+            open_bus = ["cluster-bus-port-protected-mode no"] * (b"cluster-bus-port-protected-mode" in program.read())
         for i, node in enumerate(self.servers):
             bus, shard = self._new_port(), i % count
             role = f"master - 0 0 {i + 1} connected {SLOTS * i // count}-{SLOTS * (i + 1) // count - 1}" \
@@ -519,7 +522,8 @@ class Cluster(Replicated):
             node.append_lines("conf",
                               ["cluster-enabled yes", f"cluster-port {bus}", f"cluster-node-timeout {LONG_TIMEOUT_MS}",
                                "cluster-replica-validity-factor 0", "cluster-allow-replica-migration no",
-                               "cluster-announce-ip 127.0.0.1", f"tls-cluster {'yes' if self.tls else 'no'}"])
+                               "cluster-announce-ip 127.0.0.1", f"tls-cluster {'yes' if self.tls else 'no'}",
+                               *open_bus])
         for node in self.servers:
             node.append_lines("nodes.conf",
                               [who + "myself," * (it is node) + role for it, (who, role) in lines.items()])
