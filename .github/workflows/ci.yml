@@ -15,7 +15,13 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  # Together, these parts run what `sh .ci/run` does. tests/project/suite.bats checks that no label is missing.
   ci:
+    name: ${{ matrix.part }}
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [lint, quick, unit, cli, local, lock, project, run, server, session]
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
@@ -29,9 +35,9 @@ jobs:
         with:
           fetch-depth: 0 # the tests build the releases from the history
           persist-credentials: false
-      - run: sh .ci/run
+      - run: sh .ci/run ${{ matrix.part }}
 
-  # Debian has no actionlint, so tests/lint.sh leaves it out in the job above.
+  # Debian has no actionlint, so tests/lint.sh leaves it out in the part `lint`.
   actionlint:
     runs-on: ubuntu-latest
     timeout-minutes: 10

@@ -297,6 +297,66 @@ TEXT
     [ "$(sed -n 's/^release //p' log | paste -sd/)" = heavy/light ]
 }
 
+@test "--feature runs the suites that testing.md lists for it, and names the features if there is no such one" {
+    repository
+    mkdir -p repo/docs/contributing
+    printf '%s\n' '| `early` | `-e` | c |' '### One feature' '| feature | options | suites |' '| `once` | `--once` | a, b |' \
+        '| `other` | `-o`, `-p` | c |' '### More' '| `late` | `-l` | c |' >repo/docs/contributing/testing.md
+    for name in a b c; do put $name.bats once $name; done
+    runs VLOCK_TEST_BUILDS=release --feature once
+    [ "$status" -eq 0 ]
+    [ "$(logged)" = 'full: yes,release a,release b' ]
+    runs VLOCK_TEST_BUILDS=release --feature other a.bats
+    [ "$(logged)" = 'full: yes,release a,release c' ]
+    runs --feature late
+    [ "$status" -ne 0 ]
+    says "there is no feature 'late': use one of once other"
+    [ ! -e log ]
+}
+
+@test "each suite that testing.md lists for a feature exists, and uses that feature" {
+    sed -n '/^### One feature/,/^##* [^O]/p' "$TESTS/../docs/contributing/testing.md" | grep '^| `' | tr -d '`,' >rows
+    has rows '| once |'
+    while IFS='|' read -r _ feature words suites _; do
+        for suite in $suites; do
+            echo "$feature: $suite"
+            grep -qwFf <(xargs -n 1 printf '%s\n' <<<"$words") "$TESTS"/*/"$suite.bats"
+        done
+    done <rows
+}
+
+@test "--label runs only the tests with that label" {
+    repository
+    put here.bats '' here
+    put there.bats '' there
+    install -D repo/tests/project/there.bats repo/tests/pro/there.bats
+    rm repo/tests/project/there.bats
+    runs --rest --label pro
+    [ "$status" -eq 0 ]
+    [ "$(logged)" = 'full: no,release there' ]
+    [ ! -s log.units ]
+    runs --rest --label unit
+    [ "$status" -eq 0 ]
+    [ ! -e log ]
+    has log.units 'asan unit'
+    runs --rest --label misspelt
+    [ "$status" -eq 1 ]
+}
+
+@test "the parallel jobs of the workflow together run all that .ci/run runs" {
+    repository
+    (cd "$TESTS" && cp --parents ./*/*.bats "$OLDPWD/repo/tests")
+    install -D "$TESTS/../.ci/run" repo/.ci/run
+    echo 'make_scratch() { scratch=.; }; localedef() { :; }' >>repo/packaging/lib.sh
+    for script in run lint; do echo "echo $script \"\$@\"" >repo/tests/$script.sh; done
+    [ "$(sh repo/.ci/run | paste -sd,)" = 'lint,run,run --rest' ]
+    has "$TESTS/../.github/workflows/ci.yml" 'run: sh .ci/run ${{ matrix.part }}'
+    sed -n 's/^ *part: \[\(.*\)\]$/\1/p' "$TESTS/../.github/workflows/ci.yml" | tr -d , | xargs -n 1 sh repo/.ci/run | sort >parts
+    for build in release asan; do registered rest $build; done |
+        jq -r '.tests[].properties | from_entries | "run --rest --label \(.LABELS - ["suite"] | join(" "))"' |
+        cat - <(printf '%s\n' lint run) | sort -u | diff - parts
+}
+
 @test "--resume runs only what has not passed, unless a file or the kind of run is another" {
     repository
     put good.bats quick good
