@@ -106,6 +106,6 @@ bool stop_releases_lock_while_stuck(const struct supervised *s);
 bool step_request_must_poll(const struct supervised *s);
 
 /* Handles a request to stop from the script or run whose lock we use, and the end of that run. */
-void step_request_poll(struct supervised *s);
+void step_request_stop_command_if_asked(struct supervised *s);
 
 #endif

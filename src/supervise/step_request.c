@@ -33,7 +33,7 @@ static void stop_for_release(struct supervised *s) {
     stop = step_stop_decide(s->options, find_prior_signal(s), step_count_outer_runs());
     if (clock_now_ms() < clock_after(s->asked_ms, stop.signal_after_ms))
         return;
-    relay_prepare_release(&s->relay);
+    relay_record_ignored_signals(&s->relay);
     error_set(&s->loss.why, LOST, EXIT_NOT_OWNED, "its script is giving it up");
     loss_apply(s, s->messages,
                clock_earlier(clock_after(clock_now_ms(), stop.kill_after_ms),
@@ -48,7 +48,7 @@ static bool still_holds_lock(const struct supervised *s) {
            (s->lease == LEASE_DEFERRED && role_rows[s->role].watches_lock && !*s->loss.why.text);
 }
 
-void step_request_poll(struct supervised *s) {
+void step_request_stop_command_if_asked(struct supervised *s) {
     struct step_event polled = step_poll(&s->step, false);
 
     polled.is_asked |= s->asked_ms != 0; /* even if the asking process was killed since */

@@ -37,9 +37,10 @@ void success_release_without_retry(struct lock_set *locks, struct loop *loop, st
 /* --overlap: releases the lock and records a success (in *result) before the command has run.
  * Returns DONE if the command should run. That includes, with a warning, a release that the store
  * has not confirmed: the other hosts have found the lock busy, and skip this period. */
-enum outcome success_record_in_advance(struct lock_set *locks, struct run_end *result,
-                                       struct loop *loop, const struct messages *messages,
-                                       int64_t deadline_ms, struct error *why);
+enum outcome success_release_and_record_before_start(struct lock_set *locks, struct run_end *result,
+                                                     struct loop *loop,
+                                                     const struct messages *messages,
+                                                     int64_t deadline_ms, struct error *why);
 
 /* Warns unless the reply `released` shows that the success was recorded. */
 void success_warn_if_unrecorded(const struct messages *messages,

@@ -256,7 +256,7 @@ static void test_release(void) {
         begin(0);
         options.signo = rows[i].signo;
         orphan = start_below(command.pid, rows[i].traits);
-        relay_prepare_release(&relay);
+        relay_record_ignored_signals(&relay);
         ask(orphan, CHANGE_TRAITS, IGNORES_HUP);
         relay_begin_release(&relay);
         check(relay.has_targets && relay.is_for_release &&
