@@ -18,7 +18,7 @@ static void test_time_left(void) {
     } rows[] = {{"it is free", {.ttl_ms = 0}},
                 {RESERVED, {.kept = true}},
                 {RESERVED ", 5s left", {.ttl_ms = 5000, .kept = true}},
-                {HELD_BY ", 5s left", {.ttl_ms = 5000, .holder = "t"}},
+                {HELD_BY ", expires in 5s unless renewed", {.ttl_ms = 5000, .holder = "t"}},
                 {HELD_BY ", never expires", {.ttl_ms = TTL_NONE, .holder = "t"}},
                 {HELD_BY, {.ttl_ms = 1, .holder = "t"}}};
 
@@ -33,7 +33,7 @@ static void test_time_left(void) {
 }
 
 static bool blames_eviction(bool on_server) {
-    holder_describe_not_owned(text, sizeof text, &(struct answer){.ttl_ms = 0}, on_server);
+    holder_describe_not_owned(text, sizeof text, &(struct answer){.ttl_ms = 0}, true, on_server);
     return strstr(text, "evicted") != NULL;
 }
 
