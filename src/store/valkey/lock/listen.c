@@ -16,10 +16,10 @@ static void reconnect_to_retry_hello(struct route *route, struct node *node) {
 
 void valkey_listen(struct valkey_lock *lock, const struct request *request, bool is_migrating) {
     lock->is_migrating = is_migrating;
-    lock->request = *request;
+    valkey_set_request(lock, request);
     lock->listens_on = wire_connection_id(lock->to.node->wire);
     route_schedule_slot_map(lock->to.route);
-    if (request->kind == REQ_RENEW) {
+    if (lock->policy->renews) {
         lock->listens = LISTEN_FOR_LOSS;
         valkey_watch_key(lock, true);
         valkey_watch_listen(lock);

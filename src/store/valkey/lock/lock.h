@@ -12,6 +12,7 @@
 #include "base/text.h"
 #include "base/timers.h"
 #include "store/valkey/route/route.h"
+#include "store/valkey/rules/policy.h"
 
 enum {
     SUFFIX_BYTES = 96,
@@ -113,7 +114,7 @@ struct valkey_lock {
     struct destination to;
     struct timer timer;
     struct table_entry by_key, by_id, by_watched_key, by_slot;
-    /* the request id of the waiting acquire; empty if none waits, or if the waiter is a REQ_PEEK */
+    /* the request id of the waiting acquire; empty if none waits, or if the waiter only peeks */
     char id[REQUEST_ID_BYTES + 1];
     /* this lock is in the store's tables `by_id` and `by_slot` */
     bool found_by_id;
@@ -123,7 +124,8 @@ struct valkey_lock {
     unsigned listens_on; /* the connection on which it waits for notifications */
     bool is_migrating;   /* its last script has followed an ASK redirection */
     struct key_naming naming;
-    struct request request; /* in flight, or to be resent after a notification */
+    struct request request;      /* in flight, or to be resent after a notification */
+    const struct policy *policy; /* that request's row */
     /* These belong to the request layer, and are opaque here. */
     struct inflight *inflight;
     struct deferred_reply *deferred;
@@ -171,7 +173,7 @@ void valkey_lock_init(struct valkey *v, struct valkey_lock *lock, const char *ke
                       struct inflight *inflight, struct deferred_reply *deferred);
 void valkey_lock_release(struct valkey_lock *lock);
 
-/* Set `request` and `group`. */
+/* Set `request` with its `policy`, and `group`. */
 void valkey_set_request(struct valkey_lock *lock, const struct request *request);
 void valkey_set_group(struct valkey_lock *lock, const struct group *group);
 
@@ -280,9 +282,9 @@ void valkey_watch_on_request_end(struct valkey_lock *lock, enum outcome outcome,
 void valkey_watch_listen(struct valkey_lock *lock);
 bool valkey_watch_poll_for_loss(struct valkey_lock *lock);
 
-/* Call it directly after a script was sent. If the lock is held, and the script `keeps_grant`,
- * sends a key check in the same write. */
-void valkey_watch_behind_script(struct valkey_lock *lock, bool keeps_grant);
+/* Call it directly after a script was sent. If the lock is held, and the request keeps it,
+ * sends a key check in the same write. `can_check` is false during a slot migration. */
+void valkey_watch_behind_script(struct valkey_lock *lock, bool can_check);
 
 /* Handles a change of the held key: schedules another key check. */
 void valkey_watch_on_key_change(struct valkey_lock *lock);

@@ -14,6 +14,7 @@ void valkey_lock_init(struct valkey *v, struct valkey_lock *lock, const char *ke
                       struct inflight *inflight, struct deferred_reply *deferred) {
     lock->inflight = inflight;
     lock->deferred = deferred;
+    lock->policy = policy_of(&lock->request);
     route_add_destination(&v->route, &lock->to, key, lock);
     lock->timer.owner = lock->by_key.owner = lock->by_id.owner = lock;
     lock->by_watched_key.owner = lock->by_slot.owner = lock;
@@ -24,6 +25,7 @@ void valkey_lock_init(struct valkey *v, struct valkey_lock *lock, const char *ke
 
 void valkey_set_request(struct valkey_lock *lock, const struct request *request) {
     lock->request = *request;
+    lock->policy = policy_of(request);
 }
 
 void valkey_set_group(struct valkey_lock *lock, const struct group *group) {

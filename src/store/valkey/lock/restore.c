@@ -7,10 +7,8 @@
 #include "store/valkey/lock/lock.h"
 
 static bool is_waiter_request(const struct valkey_lock *lock) {
-    const struct request *request = &lock->request;
-
-    return request->retry.will_wait && valkey_needs_restart_info(lock) &&
-           (request->kind == REQ_ACQUIRE || request->kind == REQ_PEEK);
+    return lock->request.retry.will_wait && valkey_needs_restart_info(lock) &&
+           (lock->policy->acquires || lock->policy->only_reads);
 }
 
 bool valkey_sends_remembered_pause(const struct valkey_lock *lock) {
@@ -38,8 +36,8 @@ void valkey_remember_pause(struct valkey_lock *lock, enum verdict verdict,
     if (!is_waiter_request(lock) || extras->misses_pause)
         return;
     valkey_forget_pause(lock);
-    if ((lock->request.kind == REQ_ACQUIRE && verdict != NO) || !store_is_pause(token) ||
-        !extras->fence || strlen(token) > TOKEN_MAX_BYTES)
+    if ((lock->policy->acquires && verdict != NO) || !store_is_pause(token) || !extras->fence ||
+        strlen(token) > TOKEN_MAX_BYTES)
         return;
     seen = lock->seen = malloc(sizeof *seen + strlen(token) + 1);
     if (!seen)

@@ -14,7 +14,7 @@
 #include "store/valkey/rules/retry.h"
 #include "wire/wire.h"
 
-enum { NODE_MAX_WORDS = 64, NODE_MAX_SCRIPTS = 16 };
+enum { NODE_MAX_WORDS = 64 };
 
 /* The purpose of an auxiliary command, which is any command other than the script of a request. It
  * is used as the command's serial. The serials of scripts start at AUX_COUNT. */
@@ -95,7 +95,7 @@ struct connection_state {
     uint64_t sent, answered; /* how many scripts were sent, and answered */
     /* For each script, in its exclusive and its shared-lock variant: the sequence number on this
      * connection (inflight.nth) of the last command that sent the script's full text. */
-    uint64_t text_nth[2][NODE_MAX_SCRIPTS];
+    uint64_t text_nth[2][LUA_COUNT];
     struct barrier barrier;
     struct replicas replicas;
     struct known_run known;

@@ -57,11 +57,10 @@ bool node_knows_run_id(const struct node *node) {
 void node_update_run_id(struct node *node, const struct reply_context *sent, bool shows_age,
                         enum verdict verdict, struct reply_extras *extras) {
     struct known_run *known = &node->on.known;
-    enum request_kind kind = sent->request->kind;
 
     end_outage(node, extras);
     if (!extras->boot.is_present) {
-        if (verdict == YES && !known->varies && (kind == REQ_ACQUIRE || kind == REQ_RENEW))
+        if (verdict == YES && !known->varies && (sent->policy->acquires || sent->policy->renews))
             stpcpy(extras->boot.run, known->run);
         return;
     }

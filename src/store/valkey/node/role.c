@@ -2,7 +2,7 @@
  * Also records whether it is the server that was announced.
  *
  * A primary that has become a replica keeps serving its existing connections. It refuses our
- * scripts that may write (scripts/prelude.lua), but it runs a read-only request (REQ_PEEK), whose
+ * scripts that may write (scripts/prelude.lua), but it runs a read-only request, whose
  * answer may be stale. So vlock queries the role in the same write, unless the connection's first
  * HELLO has just returned it. The query is HELLO, which every user may run, or ROLE if the server
  * does not support HELLO.

@@ -13,7 +13,7 @@
 #include <hiredis/hiredis.h>
 
 #include "script_constants.h" /* enum verdict */
-#include "store/store.h"
+#include "store/valkey/rules/policy.h"
 
 enum { TICKET_BYTES = 24, RUN_ID_BYTES = 41, MARKER_BYTES = sizeof STORE_GROUP_MARKER + 32 };
 
@@ -30,6 +30,7 @@ struct group {
 /* The script that a reply answers. */
 struct reply_context {
     const struct request *request;
+    const struct policy *policy;
     int64_t asked_ms; /* when it was sent */
     unsigned keys;    /* how many keys it has declared */
     bool fewer_keys;  /* it has left out keys, to run during a slot migration */

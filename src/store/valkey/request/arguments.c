@@ -81,8 +81,8 @@ static void set_acquire_args(const struct valkey_lock *lock, struct arguments *a
 static void set_key_by_key_renewal_args(const struct valkey_lock *lock, struct arguments *args) {
     const struct stages *stages = &lock->inflight->stages;
     bool is_first = stages->at == STAGE_SHARES || stages->at == STAGE_ARMED;
-    int64_t ttl_ms = is_first ? lock->request.ttl_ms : stages->ttl_ms;
-    bool resets = lock->request.kind == REQ_RESET;
+    int64_t ttl_ms = is_first ? valkey_requested_ttl_ms(lock) : stages->ttl_ms;
+    bool resets = lock->policy->script == LUA_RESET;
 
     set_number(args, ARG_MS, (uint64_t)ttl_ms);
     set_argument(args, ARG_STAGE,
@@ -93,8 +93,7 @@ static void set_key_by_key_renewal_args(const struct valkey_lock *lock, struct a
     append_word(args, ARG_HOW, "endless", ttl_ms == TTL_NONE);
     append_word(args, ARG_HOW, "reset", resets);
     append_word(args, ARG_HOW, "look",
-                stages->at == STAGE_ARMED &&
-                    (lock->request.job.pause || lock->request.kind == REQ_PEEK));
+                stages->at == STAGE_ARMED && (lock->policy->pauses || lock->policy->only_reads));
     append_word(args, ARG_HOW, "touch",
                 resets || !lock->request.id || valkey_waits_for_replicas(lock));
     set_argument(args, ARG_MARKER, stages->group.marker);
@@ -143,18 +142,17 @@ static void set_database_arg(const struct valkey_lock *lock, struct arguments *a
 /* Returns the TTL argument for the script. For a --hold-for, subtracts the time spent on retries,
  * so that retries do not postpone the end of the hold. */
 static int64_t ttl_to_send_ms(const struct valkey_lock *lock) {
-    const struct request *request = &lock->request;
-    int64_t left_ms;
+    int64_t ttl_ms = valkey_requested_ttl_ms(lock), left_ms;
 
-    if (request->ttl_ms == TTL_NONE)
-        return request->kind == REQ_ACQUIRE ? ENDLESS_CLAIM_MS : TTL_NONE;
-    if (request->kind != REQ_RESET || !request->job.result.outcome || request->job.pause)
-        return request->ttl_ms;
-    left_ms = request->ttl_ms - (lock->inflight->begun_ms - lock->inflight->retry.first_ms);
+    if (ttl_ms == TTL_NONE)
+        return lock->policy->acquires ? ENDLESS_CLAIM_MS : TTL_NONE;
+    if (!lock->policy->holds_on)
+        return ttl_ms;
+    left_ms = ttl_ms - (lock->inflight->begun_ms - lock->inflight->retry.first_ms);
     return left_ms > 0 ? left_ms : 1;
 }
 
-void valkey_write_arguments(const struct valkey_lock *lock, unsigned script,
+void valkey_write_arguments(const struct valkey_lock *lock, enum lua script,
                             struct arguments *args) {
     const struct request *request = &lock->request;
     bool endless = request->ttl_ms == TTL_NONE;
@@ -164,22 +162,22 @@ void valkey_write_arguments(const struct valkey_lock *lock, unsigned script,
     set_argument(args, ARG_ID, request->id);
     set_number(args, ARG_MS, (uint64_t)ttl_to_send_ms(lock));
     set_database_arg(lock, args);
-    if (script == REQ_ACQUIRE)
+    if (script == LUA_ACQUIRE)
         set_acquire_args(lock, args);
-    else if (script == REQ_RENEW || script == CONFIRM)
+    else if (script == LUA_RENEW || script == LUA_CONFIRM)
         append_word(args, ARG_WORDS, "endless", endless);
-    else if (script == REQ_RELEASE)
+    else if (script == LUA_RELEASE)
         append_word(args, ARG_WORDS, "tell", request->tell);
-    else if (script == RECLAIM)
+    else if (script == LUA_RECLAIM)
         set_reclaim_args(lock, args);
-    else if (script == PROLONG)
+    else if (script == LUA_PROLONG)
         set_key_by_key_renewal_args(lock, args);
-    else if (script == REQ_CALL)
+    else if (script == LUA_MEMBER)
         set_quorum_call_args(lock, args);
-    else if (script == REQ_LIST)
+    else if (script == LUA_LIST)
         set_listing_args(lock, args);
-    else if (script == REQ_PEEK && request->peek.waiters)
+    else if (script == LUA_PEEK && request->peek.waiters)
         set_number(args, ARG_ROOM, request->peek.waiters_room);
-    else if (request->fence && (script == REQ_RECOVER || script == REQ_BREAK || script == REQ_STOP))
+    else if (request->fence && (script == LUA_RECOVER || script == LUA_BREAK || script == LUA_STOP))
         set_number(args, ARG_FENCE, request->fence);
 }

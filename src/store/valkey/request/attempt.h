@@ -7,17 +7,7 @@
 
 enum { FAIR_TRY_MS = 500 }; /* an attempt with less time says nothing about the server */
 
-/* Returns true for a release, and for a REQ_RESET that ends a run but keeps the lock blocked, for
- * --hold-for or as a pause. */
-static inline bool is_release_or_final_reset(const struct request *request) {
-    return request->kind == REQ_RELEASE ||
-           (request->kind == REQ_RESET && (request->job.result.outcome || request->job.pause));
-}
-
 /* ---- replicas.c ---- */
-
-/* Returns true for a release that records no success for --once. */
-bool valkey_is_plain_release(const struct request *request);
 
 /* Returns true if a YES to the lock's request must pass a barrier. */
 bool valkey_waits_for_replicas(const struct valkey_lock *lock);

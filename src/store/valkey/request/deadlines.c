@@ -43,7 +43,7 @@ bool valkey_awaits_identity_proof(const struct valkey_lock *lock) {
     const struct valkey *v = valkey_of(lock);
 
     return !v->store.hurries && v->route.sentinel && node_is_wrong_server(lock->to.node) &&
-           lock->request.kind != REQ_WITHDRAW;
+           !lock->policy->withdraws;
 }
 
 int64_t valkey_extend_for_identity_proof(struct valkey_lock *lock) {
@@ -65,8 +65,7 @@ void valkey_postpone_for_lookup(struct valkey_lock *lock, int64_t now_ms) {
     if (!has_default_deadline(lock))
         return;
     if (v->store.hurries) {
-        retry->give_up_ms =
-            clock_earlier(retry->give_up_ms, retry->first_ms + v->connect->connect_timeout_ms);
+        retry_limit_to(retry, v->connect->connect_timeout_ms);
     } else if (now_ms < retry->first_ms + connect_max_postponement_ms(v->connect)) {
         int64_t until_ms = clock_after(retry->give_up_ms, now_ms - lock->inflight->begun_ms);
 
@@ -77,10 +76,8 @@ void valkey_postpone_for_lookup(struct valkey_lock *lock, int64_t now_ms) {
 
 void valkey_undo_postponement(struct valkey_lock *lock) {
     const struct connect_options *connect = valkey_of(lock)->connect;
-    struct retry *retry = &lock->inflight->retry;
 
-    if (retry->prolonged && has_default_deadline(lock))
-        retry->give_up_ms =
-            clock_earlier(retry->deadline_ms, retry->first_ms + connect->connect_timeout_ms +
-                                                  connect->reply_timeout_ms);
+    if (has_default_deadline(lock))
+        retry_revoke_extension(&lock->inflight->retry,
+                               connect->connect_timeout_ms + connect->reply_timeout_ms);
 }

@@ -8,21 +8,14 @@
  */
 #include "store/valkey/request/attempt.h"
 
-/* Returns true if only the holder's own server can answer the request with YES. */
-static bool needs_holder_token(const struct request *request) {
-    enum request_kind kind = request->peek.as_holder ? REQ_RENEW : request->kind;
-
-    return kind == REQ_RENEW || kind == REQ_RELEASE || kind == REQ_EXTEND || kind == REQ_RESET;
-}
-
 /* Returns true if a waiter may send its acquire to a server that is probably the primary, but not
  * verified yet. Only a waiter can tell a restarted primary that the lock had a holder. It must do
  * so before the Sentinels verify that primary, or newer clients could get the lock first. The
  * server's answer is not used. Once the server has granted the lock, there is nothing left to tell
  * it. */
 static bool may_report_lost_holder(const struct valkey_lock *lock) {
-    return lock->to.route->is_likely_primary && lock->request.kind == REQ_ACQUIRE &&
-           lock->request.waits && *lock->wait.ticket && lock->inflight->undo != REQ_RELEASE;
+    return lock->to.route->is_likely_primary && lock->policy->acquires && lock->request.waits &&
+           *lock->wait.ticket && lock->inflight->undo != LUA_RELEASE;
 }
 
 /* Returns true for an acquire that can be undone without harm. Undoing would cost a queued waiter
@@ -31,15 +24,13 @@ static bool is_easy_to_undo(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     bool has_place = request->waits && *lock->wait.ticket;
 
-    return request->kind == REQ_ACQUIRE && !has_place && !request->job.latest &&
-           !request->job.preempts;
+    return lock->policy->acquires && !has_place && !request->job.latest && !request->job.preempts;
 }
 
 bool valkey_identity_allows_request(const struct valkey_lock *lock) {
     const struct node *node = lock->to.node;
-    const struct request *request = &lock->request;
 
-    if (needs_holder_token(request) || request->kind == REQ_WITHDRAW)
+    if (lock->policy->needs_token || lock->policy->withdraws)
         /* such a request can change only our own grant or queue entry */
         return true;
     if (node_is_wrong_server(node))
@@ -49,7 +40,7 @@ bool valkey_identity_allows_request(const struct valkey_lock *lock) {
     /* The identity check is pending. Its reply arrives before the reply to this request. */
     if (valkey_sends_remembered_pause(lock))
         return false;
-    if (store_only_reads(request->kind))
+    if (lock->policy->only_reads)
         return true;
     return is_easy_to_undo(lock) && !node->doubted_ms;
 }
@@ -59,14 +50,14 @@ bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes) {
 
     if (!node_is_wrong_server(lock->to.node))
         return false;
-    if (lock->request.kind == REQ_WITHDRAW)
+    if (lock->policy->withdraws)
         return !v->route.sentinel; /* in a cluster, another node may have the acquire */
-    if (!needs_holder_token(&lock->request))
+    if (!lock->policy->needs_token)
         return true; /* any server could have given this answer */
     /* This unverified server knows the token only because we have reclaimed the lock there, so its
      * YES must not extend the lease. */
     if (yes && lock->own.is_unproven)
-        return lock->inflight->purpose != PURPOSE_RECLAIM && lock->request.kind != REQ_RELEASE;
+        return lock->inflight->purpose != PURPOSE_RECLAIM && !lock->policy->releases;
     if (yes)
         return false; /* only the holder's own server knows the token */
     /* The Sentinels cannot verify a restarted primary at once. If that primary has lost the lock,

@@ -3,23 +3,13 @@
 
 #include "store/valkey/request/attempt.h"
 
-bool valkey_is_plain_release(const struct request *request) {
-    return request->kind == REQ_RELEASE && !job_succeeded_with_once(&request->job);
-}
-
-/* Returns true if the request grants or extends a lease, or records a success for --once. If a
- * failover loses any other request, the lock is blocked for one TTL at most. But SENTINEL FAILOVER
- * takes a replica from a primary that goes on serving, and would lose all releases of the next
- * seconds. So behind Sentinels a plain release waits too, unless the process must end. */
 static bool needs_replicas(const struct valkey_lock *lock) {
     const struct valkey *v = valkey_of(lock);
-    enum request_kind kind = lock->request.kind;
 
-    if (valkey_is_plain_release(&lock->request))
+    if (lock->policy->ack == ACK_RELEASE) /* not if the process must end */
         return v->route.sentinel && v->connect->counts_replicas && !v->store.hurries &&
                !v->store.is_ending;
-    return kind == REQ_ACQUIRE || kind == REQ_RENEW || kind == REQ_EXTEND || kind == REQ_RESET ||
-           kind == REQ_RECOVER || job_succeeded_with_once(&lock->request.job);
+    return lock->policy->ack != ACK_NONE;
 }
 
 static bool counts_replicas(const struct valkey *v) {

@@ -59,7 +59,7 @@ void valkey_record_last_error(const struct valkey_lock *lock, enum attempt_end e
     /* The failure of a fallback node explains less than an earlier "unavailable" reply. */
     bool was_a_guess = end == ATTEMPT_NOT_SENT && lock->to.guessed &&
                        lock->inflight->retry.unavailable_ms && !lock->request.retry.patient &&
-                       lock->request.kind != REQ_RELEASE;
+                       !lock->policy->releases;
     /* One that does not answer also explains less than a refusal, or a wrong password would look
      * like an outage. */
     bool follows_refusal = lock->to.guessed && !lock->to.node->on.answered &&
@@ -71,8 +71,7 @@ void valkey_record_last_error(const struct valkey_lock *lock, enum attempt_end e
                       clock_now_ms() >= lock->inflight->retry.give_up_ms);
 
     if (end != ATTEMPT_ANSWERED && end != ATTEMPT_REJECTED && end != ATTEMPT_GARBLED &&
-        lock->request.kind != REQ_WITHDRAW &&
-        (end == ATTEMPT_DEMOTED || !explained || !*last_error->text))
+        !lock->policy->withdraws && (end == ATTEMPT_DEMOTED || !explained || !*last_error->text))
         *last_error = *why;
 }
 
@@ -81,9 +80,9 @@ void valkey_report_slow_lookup(const struct valkey_lock *lock, int64_t begun_ms,
 
     v->store.looked_up_ms = now_ms;
     if (now_ms >= begun_ms + SLOW_LOOKUP_MS &&
-        (lock->request.retry.reply_ms || v->connect->is_member))
+        (lock->request.retry.guards_lease || v->connect->is_member))
         route_explain_timeout(&lock->to, &v->store.last_error);
-    if (now_ms < begun_ms + v->connect->connect_timeout_ms || !lock->request.retry.reply_ms)
+    if (now_ms < begun_ms + v->connect->connect_timeout_ms || !lock->request.retry.guards_lease)
         return;
     if (!v->requests->away_ms)
         v->requests->away_ms = begun_ms;

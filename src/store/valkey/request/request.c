@@ -53,7 +53,7 @@ static bool can_use_confirm_script(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     struct terms terms;
 
-    if (request->kind != REQ_ACQUIRE || !request->waits || lock->inflight->retry.again ||
+    if (!lock->policy->acquires || !request->waits || lock->inflight->retry.again ||
         (request->ttl_ms == TTL_NONE && valkey_waits_for_replicas(lock)) ||
         !valkey_wait_got_handoff(lock))
         return false;
@@ -64,9 +64,7 @@ static bool can_use_confirm_script(const struct valkey_lock *lock) {
 /* Returns true if the script that was just sent may stop a holder (--preempt). We must then wait
  * for its answer: if we gave up, neither the stopped run nor this one would do the work. */
 static bool may_stop_holder(const struct valkey_lock *lock) {
-    const struct request *request = &lock->request;
-
-    return request->kind == REQ_ACQUIRE && request->job.preempts && request->waits &&
+    return lock->policy->acquires && lock->request.job.preempts && lock->request.waits &&
            !*lock->wait.ticket && lock->inflight->stages.at != STAGE_PROBE;
 }
 
@@ -85,7 +83,7 @@ void valkey_send_request(struct valkey_lock *lock) {
     retry_ensure_withdrawal_time(&inflight->retry, clock_now_ms());
     if (lock->request.waits)
         valkey_wait_prepare(lock, inflight->retry.asking);
-    if (store_only_reads(lock->request.kind))
+    if (lock->policy->only_reads)
         node_query_role(lock->to.node, lock->to.route->clustered);
     valkey_count_replicas(lock, REPLICA_FRESH_MS);
     if (can_use_confirm_script(lock))
@@ -118,8 +116,7 @@ void valkey_await_connection(struct valkey_lock *lock) {
 static bool others_await_connection(const struct valkey_lock *lock) {
     for (const struct valkey_lock *other = lock_of(lock->to.node->users); other;
          other = lock_after(other))
-        if (other != lock && other->inflight->state == QUEUED &&
-            other->request.kind != REQ_WITHDRAW)
+        if (other != lock && other->inflight->state == QUEUED && !other->policy->withdraws)
             return true;
     return false;
 }
@@ -141,12 +138,12 @@ void valkey_begin_attempt(struct valkey_lock *lock) {
         valkey_await_connection(lock);
 }
 
-static enum retry_kind retry_kind_of(const struct request *request) {
-    if (request->kind == REQ_WITHDRAW)
+static enum retry_kind retry_kind_of(const struct valkey_lock *lock) {
+    if (lock->policy->withdraws)
         return RETRY_WITHDRAWAL;
-    if (is_release_or_final_reset(request))
+    if (lock->policy->ends_run)
         return RETRY_RELEASE;
-    return request->retry.reply_ms ? RETRY_RENEWAL : RETRY_REQUEST;
+    return lock->request.retry.guards_lease ? RETRY_RENEWAL : RETRY_REQUEST;
 }
 
 void valkey_begin(struct store_lock *base, const struct request *request, int64_t deadline_ms) {
@@ -154,7 +151,7 @@ void valkey_begin(struct store_lock *base, const struct request *request, int64_
     const struct connect_options *connect = valkey_of(lock)->connect;
     int64_t now_ms = clock_now_ms();
     struct retry *retry = &lock->inflight->retry;
-    bool undoes = request->kind == REQ_WITHDRAW && lock->request.kind == REQ_ACQUIRE;
+    bool undoes = policy_of(request)->withdraws && lock->policy->acquires;
     bool may_hold =
         lock->to.user.unanswered || retry->again || lock->inflight->purpose == PURPOSE_BARRIER;
     struct request next = *request;
@@ -168,15 +165,15 @@ void valkey_begin(struct store_lock *base, const struct request *request, int64_
     *lock->inflight = (struct inflight){.serial = lock->inflight->serial,
                                         .attempts = lock->inflight->attempts,
                                         .follows_acquire = undoes && may_hold};
-    route_begin_request(&lock->to, request->kind == REQ_WITHDRAW, undoes, now_ms);
-    *retry = (struct retry){.kind = retry_kind_of(request),
+    route_begin_request(&lock->to, lock->policy->withdraws, undoes, now_ms);
+    *retry = (struct retry){.kind = retry_kind_of(lock),
                             .patient = request->retry.patient,
                             .outlasts = request->retry.will_wait && !request->retry.patient,
                             .last_try = !wire_is_open_or_connecting(lock->to.node->wire) &&
                                         !lock->to.to_pending_node,
                             .deadline_ms = deadline_ms,
                             .fewer_after_ms =
-                                valkey_delay_before_fewer_keys_ms(request, deadline_ms - now_ms)};
+                                valkey_delay_before_fewer_keys_ms(lock, deadline_ms - now_ms)};
     retry_begin(retry, connect->connect_timeout_ms + connect->reply_timeout_ms, now_ms);
     valkey_begin_attempt(lock);
 }
@@ -184,7 +181,7 @@ void valkey_begin(struct store_lock *base, const struct request *request, int64_
 /* Returns true if a waiter's acquire must not be withdrawn. The server may be the real primary that
  * the Sentinels have not verified yet, and a withdrawal would lose the queue position there. */
 static bool must_keep_queue_position(const struct valkey_lock *lock) {
-    return lock->inflight->undo == REQ_WITHDRAW && *lock->wait.ticket && lock->to.route->sentinel &&
+    return lock->inflight->undo == LUA_WITHDRAW && *lock->wait.ticket && lock->to.route->sentinel &&
            node_is_wrong_server(lock->to.node);
 }
 

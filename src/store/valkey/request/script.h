@@ -11,9 +11,7 @@
  * table of shares. */
 enum { GROUP_VARIANT_MIN_KEYS = 4 };
 
-/* Indexes into the table of scripts. Each enum request_kind is the index of its own script, and
- * these scripts come after them. */
-enum { CONFIRM = REQ_LIST + 1, PROLONG, RECLAIM, SCRIPTS };
+enum { RECLAIM = LUA_RECLAIM };
 
 /* ---- script.c ---- */
 
@@ -23,7 +21,7 @@ const char *valkey_script_name(const struct valkey_lock *lock);
 /* Returns how long after its first attempt the request may fall back to declaring fewer keys, so
  * that it can run during a slot migration; CLOCK_NEVER: it always needs all keys. `left_ms` is the
  * time until the request's deadline. */
-int64_t valkey_delay_before_fewer_keys_ms(const struct request *request, int64_t left_ms);
+int64_t valkey_delay_before_fewer_keys_ms(const struct valkey_lock *lock, int64_t left_ms);
 
 /* Returns true if the last script found the lock shared, so that the script's variant for shared
  * locks must be sent next. */
@@ -68,7 +66,7 @@ struct arguments {
 };
 
 /* Sets the positional arguments of `script` for the lock's request. */
-void valkey_write_arguments(const struct valkey_lock *lock, unsigned script,
+void valkey_write_arguments(const struct valkey_lock *lock, enum lua script,
                             struct arguments *args);
 
 /* ---- terms.c ---- */

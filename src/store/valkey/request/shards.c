@@ -61,7 +61,7 @@ static void report_key_per_primary(struct shards *shards, struct listing *listin
 bool valkey_listing_needs_shards(const struct valkey_lock *lock) {
     const struct listing *listing = lock->request.listing;
 
-    return lock->request.kind == REQ_LIST && listing->shard && !lock->inflight->shards_asked &&
+    return lock->policy->script == LUA_LIST && listing->shard && !lock->inflight->shards_asked &&
            lock->to.route->follows && !cluster_has_hash_tag(listing->begins);
 }
 

@@ -29,19 +29,15 @@
 #include "base/clock.h"
 #include "store/valkey/request/script.h"
 
-static bool is_renew_or_reset(const struct request *request) {
-    return request->kind == REQ_RENEW || request->kind == REQ_RESET;
-}
-
 /* Returns true if STAGE_ARMED is needed: the request is about to check or change the lease with
  * only the key NAME, and the grant may have a --pause-unless-done pause. Only the process that
  * acquired the lock knows for sure whether it has one. */
 static bool needs_failure_pause_stage(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     bool has_acquired = request->id && strcmp(request->id, lock->own.id) == 0;
-    bool checks = request->kind == REQ_PEEK && request->token && !request->peek.waiters;
+    bool checks = lock->policy->only_reads && request->token && !request->peek.waiters;
 
-    return (is_renew_or_reset(request) || checks) && lock->inflight->retry.fewer_keys &&
+    return (lock->policy->can_be_split || checks) && lock->inflight->retry.fewer_keys &&
            !lock->inflight->stages.knows_armed && !*lock->group.marker &&
            (!has_acquired || lock->own.unless);
 }
@@ -53,7 +49,7 @@ static bool needs_replica_probe(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     const struct stages *stages = &lock->inflight->stages;
 
-    return request->kind == REQ_ACQUIRE && request->job.preempts && request->waits &&
+    return lock->policy->acquires && request->job.preempts && request->waits &&
            valkey_of(lock)->connect->min_replicas && !*lock->wait.ticket &&
            (stages->probed_on != lock->to.node->on.number ||
             stages->probed_ms < lock->inflight->retry.resume_ms);
@@ -64,7 +60,7 @@ void valkey_choose_next_script_stage(struct valkey_lock *lock) {
 
     if (inflight->purpose != PURPOSE_REQUEST)
         return;
-    if (!is_renew_or_reset(&lock->request))
+    if (!lock->policy->can_be_split)
         inflight->stages.at = needs_replica_probe(lock) ? STAGE_PROBE : STAGE_WHOLE;
     else if (inflight->stages.at == STAGE_WHOLE && inflight->no_table && *lock->group.marker &&
              !inflight->retry.asking)
@@ -76,7 +72,7 @@ void valkey_choose_next_script_stage(struct valkey_lock *lock) {
 }
 
 bool valkey_stage_found_shared_lock(const struct valkey_lock *lock) {
-    return is_renew_or_reset(&lock->request) && lock->inflight->stages.at == STAGE_WHOLE &&
+    return lock->policy->can_be_split && lock->inflight->stages.at == STAGE_WHOLE &&
            lock->inflight->keys == 1 && *lock->group.marker;
 }
 

@@ -38,6 +38,11 @@ struct replica_view route_replica_view(const struct destination *to) {
     return view;
 }
 
+void route_disconnect_sentinels(const struct route *route) {
+    if (route->sentinel)
+        sentinel_drop(route->sentinel);
+}
+
 void route_confirm_primary(const struct destination *to) {
     struct sentinel *sentinel = to->route->sentinel;
 

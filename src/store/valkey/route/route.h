@@ -223,6 +223,9 @@ void route_after_poll(struct route *route, const struct pollset *pollset);
 /* Processes the Sentinels' replies. Returns true if they have named a primary, or failed to. */
 bool route_process_sentinels(struct route *route);
 
+/* Closes the connections to the Sentinels, if there are any. */
+void route_disconnect_sentinels(const struct route *route);
+
 /* Asks the Sentinels, if there are any, whether the node is still the primary. The second function
  * returns true once their answer is complete and recorded. */
 void route_confirm_primary(const struct destination *to);

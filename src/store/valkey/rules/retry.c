@@ -58,6 +58,15 @@ void retry_extend_deadline_to(struct retry *retry, int64_t until_ms) {
     retry->prolonged = true;
 }
 
+void retry_revoke_extension(struct retry *retry, int64_t budget_ms) {
+    if (retry->prolonged)
+        retry->give_up_ms = clock_earlier(retry->deadline_ms, retry->first_ms + budget_ms);
+}
+
+void retry_limit_to(struct retry *retry, int64_t span_ms) {
+    retry->give_up_ms = clock_earlier(retry->give_up_ms, retry->first_ms + span_ms);
+}
+
 static enum retry_action give_up(const struct retry *retry) {
     return retry->again ? RETRY_UNSURE : RETRY_FAIL;
 }

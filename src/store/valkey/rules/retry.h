@@ -145,6 +145,12 @@ void retry_extend_deadline_for_reply(struct retry *retry, int64_t span_ms, int64
  * unreachable server is retried only for attempt.awaits_ms, even if `patient` is set. */
 void retry_extend_deadline_to(struct retry *retry, int64_t until_ms);
 
+/* Takes back what retry_extend_deadline_to() has added. `budget_ms` is that of retry_begin(). */
+void retry_revoke_extension(struct retry *retry, int64_t budget_ms);
+
+/* Gives the request at most `span_ms` from its first attempt. */
+void retry_limit_to(struct retry *retry, int64_t span_ms);
+
 /* Returns what to do after the attempt. */
 enum retry_action retry_next(struct retry *retry, const struct attempt *attempt, int64_t now_ms);
 

@@ -323,6 +323,7 @@ static inline bool run_store(int span_ms, struct store_event *out) {
 /* Starts the request with `span_ms` until its deadline; 0: the default. */
 static inline void begin(struct store_lock *lock, struct request request, int span_ms) {
     request.token = "ours";
+    request.retry.guards_lease = request.retry.reply_ms != 0;
     if (request.kind == REQ_ACQUIRE || request.kind == REQ_EXTEND || request.retry.reply_ms)
         request.id = "0123456789abcdef0123456789abcdef";
     store_begin(lock, &request, clock_now_ms() + (span_ms ? span_ms : 2 * TIMEOUT_MS));

@@ -1,0 +1,52 @@
+/* policy.c - the table of the kinds of requests: see policy.h. */
+#include "store/valkey/rules/policy.h"
+
+/* What all requests of a holder have in common, and those that also set its lease. */
+#define BY_HOLDER .heeds_restart = true, .acts_on_grant = true, .needs_token = true
+#define ON_LEASE  BY_HOLDER, .sets_lease = true, .spares_keys = true, .can_be_split = true
+
+/* clang-format off */
+const struct policy policies[POLICIES] = {
+    [REQ_ACQUIRE]     = {.script = LUA_ACQUIRE, .ack = ACK_GRANT, .acquires = true,
+                         .sets_lease = true, .heeds_restart = true},
+    [REQ_WITHDRAW]    = {.script = LUA_WITHDRAW, .withdraws = true},
+    [REQ_RELEASE]     = {.script = LUA_RELEASE, .ack = ACK_RELEASE, BY_HOLDER, .releases = true,
+                         .ends_grant = true, .ends_run = true, .spares_keys = true},
+    [POLICY_SUCCESS]  = {.script = LUA_RELEASE, .ack = ACK_WRITE, BY_HOLDER, .releases = true,
+                         .ends_grant = true, .ends_run = true, .spares_keys = true},
+    [REQ_EXTEND]      = {.script = LUA_EXTEND, .ack = ACK_ONCE, BY_HOLDER, .sets_lease = true,
+                         .keeps_grant = true},
+    [REQ_RESET]       = {.script = LUA_RESET, .ack = ACK_WRITE, ON_LEASE, .keeps_grant = true},
+    [POLICY_HOLD_FOR] = {.script = LUA_RESET, .ack = ACK_ONCE, ON_LEASE, .ends_run = true,
+                         .holds_on = true},
+    [POLICY_PAUSE]    = {.script = LUA_RESET, .ack = ACK_ONCE, ON_LEASE, .ends_run = true,
+                         .pauses = true},
+    [REQ_RENEW]       = {.script = LUA_RENEW, .ack = ACK_RENEWAL, ON_LEASE, .renews = true,
+                         .keeps_grant = true},
+    [POLICY_ASK_WHY]  = {.script = LUA_RENEW, .ack = ACK_RENEWAL, ON_LEASE, .renews = true,
+                         .keeps_grant = true, .only_checks = true},
+    [REQ_RECOVER]     = {.script = LUA_RECOVER, .ack = ACK_WRITE, .sets_lease = true,
+                         .heeds_restart = true, .acts_on_grant = true},
+    [REQ_BREAK]       = {.script = LUA_BREAK, .ends_grant = true, .spares_keys = true},
+    [REQ_STOP]        = {.script = LUA_STOP, .ends_grant = true, .spares_keys = true},
+    [REQ_FORGET]      = {.script = LUA_FORGET},
+    [REQ_CALL]        = {.script = LUA_MEMBER, .label = "the request"},
+    [REQ_PEEK]        = {.script = LUA_PEEK, .label = "status", .only_reads = true,
+                         .heeds_restart = true, .spares_keys = true},
+    [POLICY_CHECK]    = {.script = LUA_PEEK, .label = "status", .only_reads = true, BY_HOLDER,
+                         .keeps_grant = true, .asks_why = true, .spares_keys = true},
+    [REQ_LIST]        = {.script = LUA_LIST, .only_reads = true, .spares_keys = true},
+};
+/* clang-format on */
+
+const struct policy *policy_of(const struct request *request) {
+    if (request->kind == REQ_RELEASE && job_succeeded_with_once(&request->job))
+        return &policies[POLICY_SUCCESS];
+    if (request->kind == REQ_RESET && request->job.pause)
+        return &policies[POLICY_PAUSE];
+    if (request->kind == REQ_RESET && request->job.result.outcome)
+        return &policies[POLICY_HOLD_FOR];
+    if (request->kind == REQ_PEEK && request->peek.as_holder)
+        return &policies[POLICY_CHECK];
+    return &policies[request->kind];
+}
