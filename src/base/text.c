@@ -181,7 +181,9 @@ static unsigned display_width(uint32_t point) {
 size_t text_fit_columns(const char *text, unsigned columns, unsigned *used) {
     size_t at = 0;
 
-    *used = 0;
+    while (at < columns && text[at] && (unsigned char)text[at] < 0x80)
+        at++;
+    *used = (unsigned)at;
     while (text[at]) {
         const unsigned char *next = (const unsigned char *)text + at;
         size_t length = text_utf8_char_length(next);

@@ -84,13 +84,14 @@ static void keep_word_in_shortened_text(struct shortened_text *a, unsigned at) {
 unsigned abridge_print_keeping_differences(FILE *to, const char *text, unsigned columns,
                                            const char *const texts_to_differ_from[],
                                            unsigned count) {
-    struct shortened_text a = {.max_columns = columns};
+    struct shortened_text a; /* too large to be cleared for each cell of a long table */
     unsigned used;
 
     if (!text[text_fit_columns(text, columns, &used)]) {
         fputs(text, to);
         return used;
     }
+    a.max_columns = columns;
     split_into_chars(&a, text);
     a.all[a.count - 1].is_distinctive = strstr(text, "://") != NULL;
     for (unsigned i = 0; i < count; i++)
