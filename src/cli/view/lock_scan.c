@@ -19,7 +19,8 @@ enum {
     /* The number of dummy keys that are sent to discover the shards behind a proxy. With this many,
      * a shard that has a tenth of all keys is missed in one of 850 scans. */
     PROBE_KEYS = 64,
-    MIN_BATCH_KEYS = 25,  /* minimum number of keys that one batch examines */
+    /* Below this, the script around a SCAN costs the server more than the SCAN itself. */
+    MIN_BATCH_KEYS = 500,
     MAX_BATCH_KEYS = 800, /* the longest array that wire/reader.c accepts in a reply */
     US_PER_KEY = 4,       /* batch time per key, including the network round trip */
     PROGRESS_MS = 1000,
@@ -237,10 +238,8 @@ static void start_shard_scans(struct scan_state *s, struct shard_scan *shard) {
     }
 }
 
-/* Sets the size of the next batch in proportion to the round-trip time, which is estimated by the
- * fastest batch so far. A server needs about 1 us per key, so the scan keeps it busy for a quarter
- * of the time. While vlock lists a million keys, the p99 latency of other clients then hardly more
- * than doubles. */
+/* Makes the batches larger for a distant server, where the round trips take most of the time. The
+ * fastest batch so far is the estimate of a round trip. */
 static void adapt_batch_size(struct shard_scan *shard) {
     int64_t took_us = clock_now_us() - shard->begun_us;
     unsigned max_keys;
