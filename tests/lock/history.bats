@@ -131,12 +131,45 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     hides 'vlock history'
     gives 1 run --note second "$K" -- false
     for n in {1..43}; do "$VLOCK_BIN" run --note "$n" "$K" -- true; done
-    events_are run:{43..24} run:second
+    events_are run:{43..24} run:second run:first
     history_json_has '.dropped == 23'
     gives 0 status "$K"
     [[ $output == *"failed "*"see 'vlock history $K'"* ]]
     gives 1 run --note third "$K" -- false
-    events_are run:third run:{43..25}
+    events_are run:third run:{43..25} run:second run:first
+}
+
+# bats test_tags=asan
+@test "the last ten failures outlast any number of successes, and the table marks the gaps between them" {
+    for n in {1..12}; do
+        gives "$n" run --note "bad$n" "$K" -c "exit $n"
+        ((n % 3)) || "$VLOCK_BIN" run --note good "$K" -- true
+    done
+    for n in {1..24}; do "$VLOCK_BIN" run --note "$n" "$K" -- true; done
+    events_are run:{24..5} run:bad{12..3}
+    history_json_has '.dropped == 8 and [.events[19:][].dropped] == [5, 0, 0, 1, 0, 0, 1, 0, 0, 1, 0]'
+    gives 0 history "$K"
+    [ "${lines[21]}" = '  (5 more, which the store has dropped, since the last failure)' ]
+    [ "${lines[25]}" = '  (1 more, which the store has dropped)' ]
+    gives 0 history --failed "$K"
+    ((${#lines[@]} == 12))
+    [[ ${lines[1]} == *' exit 12 '* && ${lines[10]} == *' exit 3 '* ]]
+    [ "${lines[11]}" = '  (the store keeps no older failures of this lock)' ]
+    gives 0 history --since 1h "$K"
+    [ "${lines[-1]}" = '  (the store keeps no older events of this lock)' ]
+    gives 1 run --note newest "$K" -- false
+    events_are run:newest run:{24..6} run:bad{12..4}
+    gives 0 forget --yes "$K"
+    for n in {1..21}; do "$VLOCK_BIN" run --note "$n" "$K" -- true; done
+    events_are run:{21..2}
+}
+
+# bats test_tags=same,server
+@test "ten failures are kept even if each event has the longest note" {
+    note=$(printf '漢%.0s' {1..42})
+    for _ in {1..10}; do gives 1 run --note "$note" "$K" -- false; done
+    for _ in {1..21}; do "$VLOCK_BIN" run --note "$note" "$K" -- true; done
+    history_json_has "[.events[].status] == [range(30) | if . < 20 then 0 else 1 end] and all(.events[]; .note == \"$note\")"
 }
 
 @test "the death of a holder is kept as the last failure after more than 20 successes" {

@@ -144,15 +144,14 @@ static void print_events(void) {
         printf("%s[%" PRIu64 ",\"%s\"]", i ? "," : "", events.unnoted[i].of.fence,
                events.unnoted[i].of.who);
     putchar(']');
-    printf(",\"unseen\":%" PRIu64 ",\"dropped\":%" PRIu64 ",\"damaged\":%u,\"events\":[",
-           events.unseen, events.dropped, events.damaged);
+    printf(",\"unseen\":%" PRIu64 ",\"damaged\":%u,\"events\":[", events.unseen, events.damaged);
     for (unsigned i = 0; i < events.count; i++) {
         const struct event *event = &events.all[i];
 
-        printf("%s[\"%s\",%" PRIu64 ",\"%s\",%d,\"%s\",%" PRIu64 ",\"%s\",%" PRId64 "]",
+        printf("%s[\"%s\",%" PRIu64 ",\"%s\",%d,\"%s\",%" PRIu64 ",\"%s\",%" PRId64 ",%" PRIu64 "]",
                i ? "," : "", event_words[event->kind], event->of.fence, event->of.who,
                event->of.status, event->of.outcome, event->unseen, event->user,
-               event->of.started_ms + event->of.duration_ms);
+               event->of.started_ms + event->of.duration_ms, event->dropped);
     }
     printf("]");
 }

@@ -26,7 +26,7 @@ STEPS_PER_EPISODE, MAX_ATTEMPTS, MAX_CLIENTS = 100, 25, 12
 OPERATOR_CONNECTION, FOREIGN_CONNECTION = 30, 31  # connection numbers that no ordinary client uses
 ALREADY_DONE, SUPERSEDED = 1, 2
 MANUAL_PAUSE_PID, FAILURE_PAUSE_PID = 2**31 - 1, 2**31 - 2  # the reserved PIDs that mark a token as a pause
-EVENTS_KEPT, USER_BACKFILL_EVENTS = 20, 4
+EVENTS_KEPT, FAILURES_KEPT, USER_BACKFILL_EVENTS = 20, 10, 4
 OWN_USER = pwd.getpwuid(os.geteuid()).pw_name
 
 
@@ -192,15 +192,15 @@ class EventsModel:
             event[self.UNSEEN], self.unseen = self.unseen, 0
             self.reported.append(event)
         self.new, newest = [], self.reported[::-1]
-        failure = next((at for at, event in enumerate(newest) if self.is_failure(event)), 0)
-        kept = [event for at, event in enumerate(newest) if at < EVENTS_KEPT or at == failure]
-        for at, (got, event) in enumerate(zip(peek["events"], kept)):
+        old_failures = [at for at, event in enumerate(newest) if at >= EVENTS_KEPT and self.is_failure(event)]
+        kept = list(range(min(len(newest), EVENTS_KEPT))) + old_failures[:FAILURES_KEPT]
+        for got, at, older in zip(peek["events"], kept, kept[1:] + [None]):
+            event = newest[at]
             if event[self.WHO] in self.may_have_user and got[self.USER]:
                 event[self.USER] = OWN_USER
-            expect(f"event {at}", got, event)
-        expect("events, unseen, dropped, damaged",
-               (len(peek["events"]), peek["unseen"], peek["dropped"], peek["damaged"]),
-               (len(kept), self.unseen, max(failure - EVENTS_KEPT, 0), 0))
+            expect(f"event {at}", got, event + [older - at - 1 if older else 0])
+        expect("events, unseen, damaged", (len(peek["events"]), peek["unseen"], peek["damaged"]),
+               (len(kept), self.unseen, 0))
 
 
 class HistoryModel:
@@ -523,7 +523,7 @@ class Episode:
             expect("since when they hold", [one["since_ms"] for client, one in zip(holders, peek["holders"])
                                             if not client.stopped], [one.since for one in holders if not one.stopped])
             self.history.compare(peek)
-            self.coverage["old failures"] += peek["dropped"] > 0
+            self.coverage["old failures"] += len(peek["events"]) > EVENTS_KEPT
         for field, pause in ("ttl_ms", self.model.current_pause()), \
                 ("pause_ms", holders and holders[0].underlying_pause):
             if pause or field == "pause_ms":

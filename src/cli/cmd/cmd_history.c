@@ -1,18 +1,107 @@
-/* cmd_history.c - vlock history: the last events of a lock. */
+/* cmd_history.c - vlock history: the last events of one lock, or of all. */
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/duration.h"
+#include "base/json.h"
+#include "base/text.h"
 #include "cli/command.h"
-#include "cli/context/context.h"
+#include "cli/operands.h"
+#include "cli/operator/survey.h"
 #include "cli/print.h"
 #include "cli/view/timeline.h"
 #include "lock/report.h"
 
-static enum outcome show_history(struct context *ctx, struct error *why) {
+struct history_command {
+    struct survey survey; /* first, so that the scan's `arg` is also this struct */
+    struct timeline timeline;
+};
+
+static enum outcome read_selection(struct history_command *h, struct error *why) {
+    const struct options *options = h->survey.ctx.options;
+    const char *since = options->value[OPT_SINCE];
+    int64_t ms, now_ms = clock_wall_ms();
+
+    if (operands_check_match(options, why) != DONE)
+        return FAILED;
+    h->timeline.has_names = !options->operand_count;
+    h->timeline.only_failures = options->value[OPT_FAILED] != NULL;
+    if (!since)
+        return DONE;
+    if (!duration_parse(since, &ms))
+        return error_set(why, FAILED, EXIT_USAGE, "bad value '%s' in --since: %s",
+                         text_cut_password(since),
+                         duration_error_advice(since, true, "say how far to look back, as in 3d"));
+    h->timeline.since_ms = ms < now_ms ? now_ms - ms : 1;
+    return DONE;
+}
+
+static void print_json(FILE *to, const struct history_command *h) {
+    const struct context *ctx = &h->survey.ctx;
+
+    fputs("{\"version\":1", to);
+    if (!h->timeline.has_names) {
+        json_string_member(to, "name", ctx->name);
+        json_string_member(to, "key", ctx->key);
+    }
+    json_string_member(to, "store", ctx->address.display);
+    if (h->timeline.has_names) {
+        json_string_member(to, "prefix", ctx->prefix);
+        report_members(to, ctx->address.display, &h->survey.scan.members);
+        fprintf(to, ",\"complete\":%s", survey_is_complete(&h->survey) ? "true" : "false");
+    }
+    timeline_print_json(to, &h->timeline);
+    fputs("}\n", to);
+}
+
+static void note_that_nothing_was_found(const struct history_command *h) {
+    const struct context *ctx = &h->survey.ctx;
+    const char *since = ctx->options->value[OPT_SINCE];
+
+    message_note(&ctx->messages, "no %s%s%s%s is known on %s%s",
+                 h->timeline.only_failures ? "failure" : "event",
+                 ctx->options->value[OPT_MATCH] ? " of a lock that matches" : "",
+                 since ? " in the last " : "", since ? since : "", ctx->address.display,
+                 h->timeline.is_quorum ? ", but a quorum keeps no more than the last run" : "");
+}
+
+/* A search that finds nothing prints no table, so that cron sends no mail. */
+static enum outcome print_timeline(const struct history_command *h, struct error *why) {
+    const struct timeline *timeline = &h->timeline;
+    bool is_search = timeline->has_names || timeline->only_failures || timeline->since_ms;
+    struct print print;
+
+    print_open_buffer(&print);
+    if (print.to && h->survey.ctx.messages.json)
+        print_json(print.to, h);
+    else if (print.to && (timeline->count || !is_search))
+        timeline_print_table(print.to, timeline);
+    else if ((!timeline->has_names || survey_is_complete(&h->survey)) && isatty(STDERR_FILENO))
+        note_that_nothing_was_found(h);
+    return print_flush_to_stdout(&print, h->survey.ctx.found, why);
+}
+
+static bool add_lock(struct history_command *h, const char *name, const struct answer *answer,
+                     const struct last_result *history, const struct events *events) {
+    struct messages messages = h->survey.ctx.messages;
+
+    messages.name = name;
+    if (events->damaged) {
+        live_line_erase(&h->survey.line);
+        message_warning(&messages, "a part of the history is damaged, and is left out");
+    }
+    h->timeline.is_quorum = answer->members.count != 0;
+    return timeline_add_lock(&h->timeline, name, events, history);
+}
+
+static enum outcome show_one_lock(struct history_command *h, struct error *why) {
     static struct events events;
-    static struct timeline timeline;
+    struct context *ctx = &h->survey.ctx;
     struct last_result history;
     const struct request peek = {.kind = REQ_PEEK,
                                  .peek = {.history = &history, .events = &events}};
     struct answer answer;
-    struct print print;
     enum outcome outcome = context_request(ctx, &peek, &answer, why);
 
     if (outcome != DONE)
@@ -20,32 +109,60 @@ static enum outcome show_history(struct context *ctx, struct error *why) {
     if (store_omits_history(&answer))
         return error_set(why, FAILED, EXIT_UNREACHABLE,
                          "the history cannot be read while the lock's slot is moving: retry soon");
-    timeline_build(&timeline, &events, &history, &answer);
-    if (events.damaged)
-        message_warning(&ctx->messages, "a part of the history is damaged, and is left out");
-    if (report_lock_is_unknown(&answer, &history) && !timeline.count)
+    if (!add_lock(h, ctx->name, &answer, &history, &events))
+        return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
+    if (report_lock_is_unknown(&answer, &history) && !events.count)
         message_note(&ctx->messages,
                      "%s has never seen this lock, or not for 36 days: check the name, the store "
                      "and the prefix",
                      ctx->address.display);
     else if (answer.holding)
         message_note(&ctx->messages, "the lock is held or paused now: see 'vlock status'");
-    print_open_buffer(&print);
-    if (print.to && ctx->messages.json)
-        timeline_print_json(print.to, &timeline, ctx->name, ctx->key, ctx->address.display);
-    else if (print.to)
-        timeline_print_table(print.to, &timeline);
-    return print_flush_to_stdout(&print, ctx->found, why);
+    return print_timeline(h, why);
+}
+
+static bool on_events(void *arg, const char *key, const struct answer *answer,
+                      const struct last_result *history, const struct events *events) {
+    struct history_command *h = arg;
+
+    h->survey.partial += store_omits_history(answer);
+    return add_lock(h, key + strlen(h->survey.ctx.prefix), answer, history, events);
+}
+
+/* Prints the events found so far even if a signal interrupts the scan. */
+static enum outcome show_all_locks(struct history_command *h, struct error *why) {
+    struct survey *survey = &h->survey;
+    const char *pattern = survey->ctx.options->value[OPT_MATCH];
+    enum outcome outcome;
+
+    survey->scan = (struct lock_scan){.pattern = pattern ? pattern : "*",
+                                      .only_failed = h->timeline.only_failures,
+                                      .on_events = on_events};
+    outcome = survey_run(survey, why);
+    if (outcome != FAILED) {
+        h->timeline.is_quorum = survey->scan.members.count != 0;
+        timeline_sort(&h->timeline);
+        outcome = print_timeline(h, why);
+    }
+    survey_warn_of_unread_locks(survey);
+    survey_report_gaps(survey);
+    return outcome;
 }
 
 int cmd_history(const struct options *options, const struct startup_state *found) {
-    struct context ctx = {0};
+    struct history_command h = {.timeline.count = 0};
+    struct context *ctx = &h.survey.ctx;
     struct error why = {0};
-    enum outcome outcome = context_init(&ctx, options, found, false, &why);
+    enum outcome outcome = options->operand_count
+                               ? context_init(ctx, options, found, false, &why)
+                               : context_init_without_name(ctx, options, found, &why);
 
     if (outcome == DONE)
-        outcome = context_open_store(&ctx, &why);
+        outcome = read_selection(&h, &why);
     if (outcome == DONE)
-        outcome = show_history(&ctx, &why);
-    return context_end(&ctx, outcome, &why);
+        outcome = context_open_store(ctx, &why);
+    if (outcome == DONE)
+        outcome = options->operand_count ? show_one_lock(&h, &why) : show_all_locks(&h, &why);
+    timeline_free(&h.timeline);
+    return survey_end(&h.survey, outcome, &why);
 }

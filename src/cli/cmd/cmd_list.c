@@ -1,5 +1,4 @@
 /* cmd_list.c - vlock list: finds the locks of a store, sorts them, and prints them. */
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,82 +6,24 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
-#include "base/terminal.h"
 #include "base/text.h"
 #include "cli/command.h"
-#include "cli/context/context.h"
+#include "cli/operator/survey.h"
 #include "cli/print.h"
 #include "cli/view/list.h"
 #include "lock/holder.h"
 #include "lock/last_result.h"
-#include "proc/interrupt.h"
 
 struct list_command {
-    struct context ctx;
-    struct lock_scan scan;
-    struct interrupt interrupt;
-    struct live_line line;
-    unsigned hidden;  /* number of other users' locks that we may not read */
-    unsigned partial; /* number of locks that could be read only in part */
+    struct survey survey;
     /* Number of locks left out because the output format cannot represent their names. */
     unsigned unnamed;
-    int status; /* exit status of the last failure, such as a damaged lock */
     struct {
         bool enabled;
         int64_t grace_ms; /* the DUR of --late */
         unsigned jobs;    /* number of locks whose job has a schedule, and so can be late */
     } late;               /* --late */
 };
-
-/* ---- scanning ---- */
-
-/* Formats a number of keys in short form: 640, 12k, 3.2M. */
-static void format_count(char *text, size_t size, uint64_t count) {
-    if (count < 10000)
-        snprintf(text, size, "%u", (unsigned)count);
-    else if (count < 1000000)
-        snprintf(text, size, "%uk", (unsigned)(count / 1000));
-    else
-        snprintf(text, size, "%.1fM", (double)count / 1e6);
-}
-
-static bool on_scan_progress(void *arg, const struct lock_scan *scan) {
-    struct list_command *f = arg;
-    char text[160], scanned[24], keys[24];
-
-    if (f->ctx.messages.quiet || !live_line_is_possible(&f->ctx.messages))
-        return true;
-    if (!scan->keys) {
-        snprintf(text, sizeof text, "%u locks", scan->count);
-        live_line_show(&f->line, &f->ctx.messages, text);
-        return true;
-    }
-    format_count(scanned, sizeof scanned, scan->scanned);
-    format_count(keys, sizeof keys, scan->keys);
-    snprintf(text, sizeof text, "scanned %s of %s keys, %u locks", scanned, keys, scan->count);
-    live_line_show(&f->line, &f->ctx.messages, text);
-    return true;
-}
-
-/* Handles an error for one lock during the scan. Returns true to continue, so that a damaged key or
- * an unreadable file does not hide the other locks. Returns false for any other error from a
- * server, because all further requests would fail the same way. */
-static bool on_lock_error(void *arg, const char *key, const struct error *why) {
-    struct list_command *f = arg;
-    struct messages messages = f->ctx.messages;
-
-    if (f->ctx.address.kind != ADDRESS_LOCAL && why->cause != CAUSE_DAMAGE)
-        return false;
-    if (why->cause == CAUSE_OTHER_OWNER) {
-        f->hidden++;
-        return true;
-    }
-    live_line_erase(&f->line);
-    messages.name = key + strlen(f->ctx.prefix);
-    message_error(&messages, why);
-    f->status = (int)why->status;
-    return true;
-}
 
 /* ---- what is printed ---- */
 
@@ -129,11 +70,11 @@ static int compare_locks(const void *a, const void *b) {
 static bool matches_list_filters(const struct list_command *f, const struct answer *answer) {
     /* List a partly read lock even if it looks free, because it may have waiters that we could not
      * read. Not with --names, whose output cannot mark a lock as partly read. */
-    if (answer->doubt == DOUBT_PARTIAL && !f->ctx.options->value[OPT_PLAIN_NAMES])
+    if (answer->doubt == DOUBT_PARTIAL && !f->survey.ctx.options->value[OPT_PLAIN_NAMES])
         return true;
     return answer->ttl_ms || answer->queue.waiting || answer->members.strangers ||
-           answer->grace.left_ms || f->ctx.options->value[OPT_ALL] ||
-           f->ctx.options->value[OPT_RUNS];
+           answer->grace.left_ms || f->survey.ctx.options->value[OPT_ALL] ||
+           f->survey.ctx.options->value[OPT_RUNS];
 }
 
 /* Returns true if the lock's job is overdue by more than the DUR of --late. Also counts the locks
@@ -149,7 +90,7 @@ static bool count_job_and_check_if_late(struct list_command *f, const struct sca
 
 /* Takes out the locks that are not to be printed, and sorts the others. */
 static void filter_and_sort(struct list_command *f, ranking *rank) {
-    struct lock_scan *scan = &f->scan;
+    struct lock_scan *scan = &f->survey.scan;
     int64_t now_ms = clock_wall_ms();
     unsigned kept = 0;
 
@@ -158,7 +99,7 @@ static void filter_and_sort(struct list_command *f, ranking *rank) {
         struct answer answer;
 
         if (lock->answer)
-            f->partial += holder_unpack(lock->answer, &answer)->doubt == DOUBT_PARTIAL;
+            f->survey.partial += holder_unpack(lock->answer, &answer)->doubt == DOUBT_PARTIAL;
         if (lock->answer && (f->late.enabled ? count_job_and_check_if_late(f, lock, now_ms)
                                              : matches_list_filters(f, &answer))) {
             lock->rank = rank(&answer);
@@ -172,45 +113,41 @@ static void filter_and_sort(struct list_command *f, ranking *rank) {
         qsort(scan->locks, kept, sizeof(struct scanned_lock *), compare_locks);
 }
 
-static bool were_all_locks_read(const struct list_command *f, enum outcome scan_outcome) {
-    return scan_outcome == DONE && !f->status && !f->hidden && !f->partial && !f->scan.unreadable &&
-           !*f->scan.damaged && !f->scan.sharded && !*f->scan.missing.text;
-}
-
 /* Returns the error for a --late that found no scheduled job. Empty output would suggest that all
  * jobs are on time, even after a typo in the pattern or a loss of data. */
 static enum outcome explain_no_scheduled_jobs(const struct list_command *f, struct error *why) {
-    const char *prefix = f->ctx.prefix;
+    const char *prefix = f->survey.ctx.prefix;
 
     return error_set(
         why, FAILED, EXIT_CONFIG,
         "no job with a schedule matches '%s' on %s, so --late has checked nothing: "
         "check the store and the prefix%s%s%s, and run the jobs with a schedule, as in "
         "--once '0 4 * * *'",
-        f->scan.pattern, f->ctx.address.display, *prefix ? " ('" : " (none)", prefix,
+        f->survey.scan.pattern, f->survey.ctx.address.display, *prefix ? " ('" : " (none)", prefix,
         *prefix ? "')" : "");
 }
 
 /* Tells the user that no lock was found. On a server, also mentions --foreign, without which other
  * clients' locks are not listed. */
 static void print_no_locks_found(const struct list_command *f, bool runs) {
-    bool has_seen_all = f->ctx.address.kind == ADDRESS_LOCAL || f->scan.strings;
+    bool has_seen_all = f->survey.ctx.address.kind == ADDRESS_LOCAL || f->survey.scan.strings;
 
-    message_note(&f->ctx.messages, "no lock%s%s is %s on %s%s", has_seen_all ? "" : " of vlock",
-                 f->ctx.options->operand_count ? " that matches" : "", runs ? "known" : "held",
-                 f->ctx.address.display,
+    message_note(&f->survey.ctx.messages, "no lock%s%s is %s on %s%s",
+                 has_seen_all ? "" : " of vlock",
+                 f->survey.ctx.options->operand_count ? " that matches" : "",
+                 runs ? "known" : "held", f->survey.ctx.address.display,
                  has_seen_all || runs ? "" : ": --foreign PATTERN finds those of other clients");
 }
 
-static enum outcome print_list(struct list_command *f, enum outcome found,
-                               const struct startup_state *process, struct error *why) {
-    const struct options *options = f->ctx.options;
-    const struct list list = {.scan = &f->scan,
-                              .store = f->ctx.address.display,
+static enum outcome print_list(struct list_command *f, struct error *why) {
+    const struct startup_state *process = f->survey.ctx.found;
+    const struct options *options = f->survey.ctx.options;
+    const struct list list = {.scan = &f->survey.scan,
+                              .store = f->survey.ctx.address.display,
                               .runs = options->value[OPT_RUNS] || f->late.enabled,
                               .late = f->late.enabled,
-                              .partial = f->partial > 0,
-                              .complete = were_all_locks_read(f, found)};
+                              .partial = f->survey.partial > 0,
+                              .complete = survey_is_complete(&f->survey)};
     struct print print;
 
     if (list.late && list.complete && !f->late.jobs)
@@ -224,111 +161,48 @@ static enum outcome print_list(struct list_command *f, enum outcome found,
         f->unnamed = list_print_names(print.to, &list);
     else if (options->value[OPT_OPENMETRICS])
         f->unnamed = list_print_metrics(print.to, &list);
-    else if (f->scan.count)
+    else if (f->survey.scan.count)
         list_print_table(print.to, &list);
     else if (list.complete && !list.late && isatty(STDERR_FILENO))
         print_no_locks_found(f, list.runs);
     return print_flush_to_stdout(&print, process, why);
 }
 
-/* Warns of each quorum member that did not answer, cannot read a lock, or has a foreign client's
- * key. */
-static void warn_of_quorum_member_problems(struct list_command *f) {
-    const struct members *members = &f->scan.members;
-
-    for (unsigned i = 0; i < members->count; i++) {
-        const char *name = f->ctx.address.members[i].display;
-
-        if (members->silent >> i & 1)
-            message_warning(&f->ctx.messages, "the member %s has not answered: see vlock doctor",
-                            name);
-        if (members->unreadable >> i & 1)
-            message_warning(&f->ctx.messages, "the member %s cannot read a lock: see vlock doctor",
-                            name);
-        if (members->strangers >> i & 1)
-            message_warning(&f->ctx.messages,
-                            "the member %s has the key of a foreign client: run vlock list -u with "
-                            "that member's URL",
-                            name);
-    }
-}
-
-static void print_error_and_set_status(struct list_command *f, const struct error *why) {
-    message_error(&f->ctx.messages, why);
-    f->status = (int)why->status;
-}
-
-/* Reports the locks that could not be read, without changing the exit status. Without --late, an
- * incomplete list is still useful. */
-static void warn_of_unread_locks(struct list_command *f) {
-    if (f->hidden)
-        message_note(&f->ctx.messages, "%u lock%s of other users %s not shown", f->hidden,
-                     f->hidden == 1 ? "" : "s", f->hidden == 1 ? "is" : "are");
-    if (f->partial)
-        message_warning(
-            &f->ctx.messages,
-            "%u lock%s could be read only in part, because the cluster is moving %s: retry soon",
-            f->partial, f->partial == 1 ? "" : "s", f->partial == 1 ? "its slot" : "their slots");
-    warn_of_quorum_member_problems(f);
-}
-
 /* With --late, reports unreadable locks as errors, because any of them could be an overdue job.
  * Problems of single quorum members are printed only with -v: a majority knows all jobs, so one
  * unreachable member should not make cron send mail. */
-static void print_errors_for_unread_locks(struct list_command *f) {
+static void print_errors_for_unread_locks(struct survey *s) {
     struct error why;
 
-    if (f->hidden) {
+    if (s->hidden) {
         error_set(&why, FAILED, EXIT_REFUSED,
                   "--late cannot read %u lock%s of other users: run it as a user who can%s",
-                  f->hidden, f->hidden == 1 ? "" : "s",
-                  f->scan.unreadable ? "" : ", or give a PATTERN for your own jobs");
-        print_error_and_set_status(f, &why);
+                  s->hidden, s->hidden == 1 ? "" : "s",
+                  s->scan.unreadable ? "" : ", or give a PATTERN for your own jobs");
+        survey_fail(s, &why);
     }
-    if (f->partial) {
+    if (s->partial) {
         error_set(&why, FAILED, EXIT_UNREACHABLE,
                   "--late cannot read %u lock%s, because the cluster is moving %s: retry soon",
-                  f->partial, f->partial == 1 ? "" : "s",
-                  f->partial == 1 ? "its slot" : "their slots");
-        print_error_and_set_status(f, &why);
+                  s->partial, s->partial == 1 ? "" : "s",
+                  s->partial == 1 ? "its slot" : "their slots");
+        survey_fail(s, &why);
     }
-    if (f->ctx.messages.verbose)
-        warn_of_quorum_member_problems(f);
+    if (s->ctx.messages.verbose)
+        survey_warn_of_members(s);
 }
 
 static void report_unlisted_locks(struct list_command *f) {
-    struct error why;
-
-    f->hidden += f->scan.unreadable;
     if (f->late.enabled)
-        print_errors_for_unread_locks(f);
+        print_errors_for_unread_locks(&f->survey);
     else
-        warn_of_unread_locks(f);
-    if (*f->scan.damaged) {
-        error_set(&why, FAILED, EXIT_PROTOCOL,
-                  "the file '%s' does not tell for which lock it is: it is damaged, or another "
-                  "version of vlock wrote it: remove it once no command runs under that lock",
-                  f->scan.damaged);
-        print_error_and_set_status(f, &why);
-    }
+        survey_warn_of_unread_locks(&f->survey);
     if (f->unnamed)
-        message_note(&f->ctx.messages,
+        message_note(&f->survey.ctx.messages,
                      "%u lock%s not shown, as this format cannot hold %s: use --json", f->unnamed,
                      f->unnamed == 1 ? " is" : "s are",
                      f->unnamed == 1 ? "its name" : "their names");
-    if (*f->scan.missing.text) {
-        error_set(&why, FAILED, f->scan.missing.status, "the list may lack locks: %s",
-                  f->scan.missing.text);
-        print_error_and_set_status(f, &why);
-    }
-    if (f->scan.sharded) {
-        error_set(&why, FAILED, EXIT_CONFIG,
-                  "the list may lack locks: the keys of %s may be spread over several servers (a "
-                  "cluster, or a proxy for shards): for a cluster, use a valkey+cluster:// URL and "
-                  "allow +cluster|slots; otherwise list each server by its own address",
-                  f->ctx.address.display);
-        print_error_and_set_status(f, &why);
-    }
+    survey_report_gaps(&f->survey);
 }
 
 /* ---- the command ---- */
@@ -362,7 +236,7 @@ static enum outcome check_options(const struct options *options, ranking **order
 }
 
 static enum outcome read_late_option(struct list_command *f, struct error *why) {
-    const char *const *given = f->ctx.options->value;
+    const char *const *given = f->survey.ctx.options->value;
 
     f->late.enabled = given[OPT_LATE] != NULL;
     if (f->late.enabled && !duration_parse(given[OPT_LATE], &f->late.grace_ms))
@@ -380,61 +254,36 @@ static enum outcome read_late_option(struct list_command *f, struct error *why) 
 }
 
 static enum outcome scan_locks(struct list_command *f, struct error *why) {
-    const struct options *options = f->ctx.options;
+    const struct options *options = f->survey.ctx.options;
     bool needs_runs = f->late.enabled || options->value[OPT_RUNS] || options->value[OPT_JSON] ||
                       options->value[OPT_OPENMETRICS];
-    enum outcome outcome;
 
-    f->scan = (struct lock_scan){.store = f->ctx.store,
-                                 .loop = &f->ctx.loop,
-                                 .connect = &f->ctx.connect,
-                                 .address = &f->ctx.address,
-                                 .prefix = f->ctx.prefix,
-                                 .pattern = options->operand_count ? options->operands[0] : "*",
-                                 .strings = options->value[OPT_FOREIGN] != NULL,
-                                 .histories = needs_runs,
-                                 .progress = on_scan_progress,
-                                 .on_error = on_lock_error,
-                                 .arg = f};
-    outcome = loop_catch_signals(&f->ctx.loop, interrupt_on_signal, &f->interrupt, why);
-    if (outcome != DONE)
-        return outcome;
-    loop_watch_outputs(&f->ctx.loop, true);
-    outcome = lock_scan_run(&f->scan, why);
-    loop_watch_outputs(&f->ctx.loop, false);
-    live_line_erase(&f->line);
-    sigprocmask(SIG_SETMASK, &f->ctx.loop.saved_mask,
-                /* we hold no lock, so signals may kill us again */
-                NULL);
-    return outcome;
+    f->survey.scan =
+        (struct lock_scan){.pattern = options->operand_count ? options->operands[0] : "*",
+                           .strings = options->value[OPT_FOREIGN] != NULL,
+                           .histories = needs_runs};
+    return survey_run(&f->survey, why);
 }
 
 /* Prints the locks found so far even if a signal interrupts the scan. */
 int cmd_list(const struct options *options, const struct startup_state *found) {
-    struct list_command f = {.status = EXIT_DONE};
+    struct list_command f = {.unnamed = 0};
+    struct survey *survey = &f.survey;
     struct error why = {0};
     ranking *order = NULL;
-    enum outcome outcome, searched;
-    int status;
+    enum outcome outcome;
 
-    if (context_init_without_name(&f.ctx, options, found, &why) != DONE ||
+    if (context_init_without_name(&survey->ctx, options, found, &why) != DONE ||
         check_options(options, &order, &why) != DONE || read_late_option(&f, &why) != DONE ||
-        context_open_store(&f.ctx, &why) != DONE)
-        return context_end(&f.ctx, FAILED, &why);
-    searched = outcome = scan_locks(&f, &why);
-    if (searched != FAILED) {
+        context_open_store(&survey->ctx, &why) != DONE)
+        return context_end(&survey->ctx, FAILED, &why);
+    outcome = scan_locks(&f, &why);
+    if (outcome != FAILED) {
         filter_and_sort(&f, order);
-        outcome = print_list(&f, searched, found, &why);
+        outcome = print_list(&f, &why);
     }
     report_unlisted_locks(&f);
-    if (f.late.enabled && f.scan.count && !f.status)
-        f.status = EXIT_NO;
-    lock_scan_free(&f.scan);
-    if (outcome == DONE && searched == STOPPED) {
-        status = interrupt_status(&f.interrupt, &f.ctx.loop);
-        context_close(&f.ctx);
-        return child_reraise_sigint(status, found, &f.ctx.loop);
-    }
-    status = context_end(&f.ctx, outcome, &why);
-    return status ? status : f.status;
+    if (f.late.enabled && survey->scan.count && !survey->status)
+        survey->status = EXIT_NO;
+    return survey_end(survey, outcome, &why);
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "cli/operands.h"
 #include "cli/operator/question.h"
 #include "cli/view/lock_scan.h"
 #include "conf/plural.h"
@@ -42,12 +43,8 @@ enum outcome batch_open(struct batch *b, const struct options *options,
     b->is_plural = options->operand_count != 1;
     if (context_init_without_name(&b->ctx, options, found, why) != DONE)
         return FAILED;
-    if (b->pattern && options->operand_count)
-        return error_set(why, FAILED, EXIT_USAGE,
-                         "--match does not go with a NAME: give one PATTERN, in quotes");
-    if (b->pattern && (!*b->pattern || strlen(b->pattern) > NAME_MAX_BYTES))
-        return error_set(why, FAILED, EXIT_USAGE, "bad --match: use 1 to %d bytes, or '*' for all",
-                         NAME_MAX_BYTES);
+    if (operands_check_match(options, why) != DONE)
+        return FAILED;
     for (unsigned i = 0; i < options->operand_count; i++) {
         const char *name = options->operands[i], *kind = classify_multi_lock_name(name, true);
 

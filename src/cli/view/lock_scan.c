@@ -35,6 +35,7 @@ struct peek_request {
      * lock, which only counts its holders. */
     struct holding *holders;
     struct last_result history;
+    struct events events;
 };
 
 /* The state of the key scan on one server. A cluster or proxy chooses the server by a request's
@@ -348,12 +349,18 @@ static bool on_batch_reply(struct scan_state *s, struct shard_scan *shard,
 static void request_lock_state(struct scan_state *s, struct peek_request *peek,
                                struct scanned_lock *lock_found) {
     static struct waiter none;
-    const struct request request = {.kind = REQ_PEEK,
-                                    .peek.waiters = &none,
-                                    .peek.holders = peek->holders,
-                                    .peek.holders_room = peek->holders ? REPORT_LISTED : 0,
-                                    .peek.history = s->scan->histories ? &peek->history : NULL};
+    struct request request = {.kind = REQ_PEEK,
+                              .peek.waiters = &none,
+                              .peek.holders = peek->holders,
+                              .peek.holders_room = peek->holders ? REPORT_LISTED : 0,
+                              .peek.history = s->scan->histories ? &peek->history : NULL};
 
+    if (s->scan->on_events) {
+        events_clear(&peek->events);
+        peek->events.only_if_failed = s->scan->only_failed;
+        request = (struct request){.kind = REQ_PEEK,
+                                   .peek = {.history = &peek->history, .events = &peek->events}};
+    }
     peek->lock_found = lock_found;
     peek->store_lock = store_lock_new(s->scan->store, lock_found->key, peek);
     if (!peek->store_lock) {
@@ -394,6 +401,12 @@ static bool on_lock_state_reply(struct scan_state *s, struct peek_request *peek,
     if (event->outcome != DONE)
         return record_missing_primary(s, &event->why) ||
                s->scan->on_error(s->scan->arg, lock_found->key, &event->why);
+    if (s->scan->on_events) {
+        s->no_memory =
+            s->no_memory || !s->scan->on_events(s->scan->arg, lock_found->key, &event->answer,
+                                                &peek->history, &peek->events);
+        return true;
+    }
     /* If the lock has several holders, list them with a second request, to count how many of them
      * `vlock stop` is stopping. */
     if (!has_holders && event->answer.holding > 1) {

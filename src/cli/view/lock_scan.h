@@ -49,14 +49,19 @@ struct lock_scan {
     const struct address *address; /* the store; NULL: always scan */
     const char *prefix;            /* the key prefix that precedes every lock name */
     const char *pattern;           /* the fnmatch(3) pattern that lock names must match */
-    bool strings;    /* also find all matching string keys, as other clients' locks are strings */
-    bool histories;  /* also read the last result of each lock */
-    bool only_names; /* only collect the keys: read no lock's state, and call neither callback */
+    bool strings;     /* also find all matching string keys, as other clients' locks are strings */
+    bool histories;   /* also read the last result of each lock */
+    bool only_failed; /* with `on_events`: see `only_if_failed` in struct events */
+    bool only_names;  /* only collect the keys: read no lock's state, and call neither callback */
     int64_t deadline_ms; /* if not 0: retry through an outage, but only until this time */
     /* Called once a second. Returns false to stop the scan. */
     bool (*progress)(void *arg, const struct lock_scan *scan);
     /* Called if the state of a lock cannot be read. Returns false to stop the scan. */
     bool (*on_error)(void *arg, const char *key, const struct error *why);
+    /* If not NULL, this gets the past of each lock, and `locks` keeps only the keys. Returns false
+     * if out of memory. */
+    bool (*on_events)(void *arg, const char *key, const struct answer *answer,
+                      const struct last_result *history, const struct events *events);
     void *arg;
     /* the result */
     struct scanned_lock **locks;

@@ -1,32 +1,69 @@
-/* timeline.h - the events of a lock, as `vlock history` prints them. */
+/* timeline.h - the events of one lock or of many, as `vlock history` prints them.
+ *
+ *     struct timeline timeline = {.has_names = true, .only_failures = true};
+ *     timeline_add_lock(&timeline, ...);    for each lock
+ *     timeline_sort(&timeline);
+ *     timeline_print_table(stdout, &timeline);
+ *     timeline_free(&timeline);
+ */
 #ifndef VLOCK_CLI_VIEW_TIMELINE_H
 #define VLOCK_CLI_VIEW_TIMELINE_H
 
 #include <stdio.h>
 
+#include "base/packed.h"
+#include "lock/token.h"
 #include "store/events.h"
 
-struct timeline {
-    /* `unseen` counts the acquisitions that ended without a recorded event since the newest event.
-     * `dropped` counts the events that the store has discarded between an old failure, which it
-     * keeps, and the newer events. */
-    uint64_t unseen, dropped;
-    bool is_quorum;
-    unsigned count;
-    struct event all[EVENTS_KEPT + 1];
+struct timeline_row {
+    const char *name; /* of the lock */
+    struct packed *event;
+    int64_t started_ms;
+    size_t number; /* the order in which the rows were added */
+    /* The selection asks for older events of this lock, which the store may have discarded. */
+    bool may_lack_older;
 };
 
-/* Fills *out with the stored `events`, plus the events that can only be derived from the lock's
- * state: holder deaths that the store has not recorded yet, and the last run if there are no stored
- * events, as on a quorum. */
-void timeline_build(struct timeline *out, const struct events *events,
-                    const struct last_result *history, const struct answer *now);
+struct timeline {
+    /* set by the caller */
+    bool has_names; /* the rows are of any number of locks */
+    bool is_quorum;
+    bool only_failures;
+    int64_t since_ms; /* only events that have ended since this wall time; 0: all */
+    /* the result */
+    uint64_t unseen; /* without `has_names`: as in struct events */
+    struct timeline_row *rows;
+    size_t count, room;
+};
 
-/* Returns true if `event` says that a lock holder died, or that a run ended without success. */
-bool timeline_is_failure(const struct event *event);
+/* Adds the selected events of a lock, the newest first. `name` must outlive the timeline. Returns
+ * false if out of memory. */
+bool timeline_add_lock(struct timeline *timeline, const char *name, const struct events *events,
+                       const struct last_result *history);
+
+/* Sorts the rows of all locks by their start, the newest first. */
+void timeline_sort(struct timeline *timeline);
+
+void timeline_free(struct timeline *timeline);
+
+/* Copies the row's event to *out, and returns `out`. */
+const struct event *timeline_unpack(const struct timeline_row *row, struct event *out);
+
+/* Returns true if the event's duration is known. A run without an outcome has none: its command
+ * continued without the lock for an unknown time. */
+bool timeline_has_duration(const struct event *event);
+
+/* Returns the host, PID and note of the process that caused `event`. For a pause, the note is the
+ * pause's reason, and the PID is 0. */
+struct token_holder timeline_actor(const struct event *event);
+
+/* ---- timeline_table.c ---- */
 
 void timeline_print_table(FILE *to, const struct timeline *timeline);
-void timeline_print_json(FILE *to, const struct timeline *timeline, const char *name,
-                         const char *key, const char *store);
+
+/* ---- timeline_json.c ---- */
+
+/* Prints further members of an object, the last of which is "events". */
+void timeline_print_json(FILE *to, const struct timeline *timeline);
 
 #endif

@@ -106,6 +106,8 @@ enum option {
     OPT_RUNS,
     OPT_LATE,
     OPT_SORT,
+    OPT_FAILED,
+    OPT_SINCE,
     OPT_JSON,
     OPT_PLAIN_NAMES,
     OPT_OPENMETRICS,

@@ -15,11 +15,24 @@
 #include "base/file.h"
 #include "base/text.h"
 
-enum { SEEN_AT = 17, LINES_AT = 3 * SEEN_AT };
+enum {
+    SEEN_AT = 17,
+    LINES_AT = 3 * SEEN_AT,
+    MAX_LINES = EVENTS_KEPT + FAILURES_KEPT,
+    GAPS_LINE = EVENTS_KEPT + 1
+};
 
 static const char *format_file_name(const char *name, char path[NAME_MAX + 1]) {
     snprintf(path, NAME_MAX + 1, EVENTFILE_PREFIX "%s", name);
     return path;
+}
+
+static void parse_gaps(struct eventfile *file, const char *line) {
+    for (unsigned i = 0; i < FAILURES_KEPT; i++) {
+        file->gaps[i] = strtoull(line, NULL, 16);
+        line += strcspn(line, " \n");
+        line += *line == ' ';
+    }
 }
 
 static bool parse_text(struct eventfile *file) {
@@ -30,9 +43,14 @@ static bool parse_text(struct eventfile *file) {
         strtoull(file->text, &at, 16) != text_hash(file->text + SEEN_AT, length - SEEN_AT))
         return false;
     file->seen = strtoull(at, &at, 16);
-    file->dropped = strtoull(at, NULL, 16);
-    for (at = file->text + LINES_AT; *at && file->count <= EVENTS_KEPT; at = strchr(at, '\n') + 1)
-        file->lines[file->count++] = at;
+    file->gaps[0] = strtoull(at, NULL, 16);
+    at = file->text + LINES_AT;
+    for (unsigned i = 0; *at && file->count < MAX_LINES; i++, at = strchr(at, '\n') + 1) {
+        if (i == GAPS_LINE)
+            parse_gaps(file, at);
+        else
+            file->lines[file->count++] = at;
+    }
     return true;
 }
 
@@ -53,7 +71,8 @@ void eventfile_open(const struct directory *dir, const char *name, int access,
     ssize_t length = fd < 0 ? -1 : pread(fd, out->text, sizeof out->text - 1, 0);
 
     out->text[length < 0 ? 0 : length] = '\0';
-    out->seen = out->dropped = out->count = 0;
+    out->seen = out->count = 0;
+    memset(out->gaps, 0, sizeof out->gaps);
     out->damaged = fd < 0 ? errno != ENOENT : length != 0 && !parse_text(out);
     if (out->damaged)
         *out->text = '\0';
@@ -68,19 +87,68 @@ void eventfile_open(const struct directory *dir, const char *name, int access,
     out->fd = fd;
 }
 
+bool eventfile_parse_line(const char *line, struct event *out) {
+    char text[EVENT_LINE_BYTES];
+
+    return text_copy(text, sizeof text, line, strcspn(line, "\n")) && event_parse(text, out);
+}
+
+/* Returns true if the next event pushes a failure out of the last EVENTS_KEPT. */
+static bool is_failure_next_to_age(const struct eventfile *file) {
+    struct event event;
+
+    return file->count >= EVENTS_KEPT &&
+           eventfile_parse_line(file->lines[EVENTS_KEPT - 1], &event) && event_is_failure(&event);
+}
+
+void eventfile_prepend(struct eventfile *file, const char *line) {
+    unsigned moved = file->count;
+
+    if (is_failure_next_to_age(file)) {
+        moved = file->count < MAX_LINES ? file->count++ : MAX_LINES - 1;
+        memmove(file->gaps + 1, file->gaps, sizeof file->gaps - sizeof *file->gaps);
+        file->gaps[0] = 0;
+    } else if (file->count >= EVENTS_KEPT) {
+        moved = EVENTS_KEPT - 1;
+        file->gaps[0]++;
+    } else {
+        file->count++;
+    }
+    memmove(file->lines + 1, file->lines, moved * sizeof *file->lines);
+    file->lines[0] = line;
+}
+
+static size_t format_gaps(const struct eventfile *file, char *to) {
+    char *end = to;
+
+    for (unsigned i = EVENTS_KEPT; i < file->count; i++)
+        end += sprintf(end, "%" PRIx64 " ", file->gaps[i - EVENTS_KEPT]);
+    end[-1] = '\n';
+    return (size_t)(end - to);
+}
+
 void eventfile_write(const struct eventfile *file) {
     size_t before = strlen(file->text), used = LINES_AT;
+    /* A writer that keeps one old failure counts on from DROPPED, even after it has replaced that
+     * failure. */
+    bool has_gap = file->count > EVENTS_KEPT && !is_failure_next_to_age(file);
     char text[EVENTFILE_BYTES];
+    unsigned written = 0;
 
     memset(text, 0, before);
-    sprintf(text + SEEN_AT, "%016" PRIx64 " %016" PRIx64 "\n", file->seen, file->dropped);
+    sprintf(text + SEEN_AT, "%016" PRIx64 " %016" PRIx64 "\n", file->seen,
+            has_gap ? file->gaps[0] : 0);
     for (unsigned i = 0; i < file->count; i++) {
         size_t length = strcspn(file->lines[i], "\n") + 1;
 
         if (length > EVENT_LINE_BYTES)
             continue;
+        if (used + length >= sizeof text)
+            break;
         memcpy(text + used, file->lines[i], length);
         used += length;
+        if (++written == GAPS_LINE)
+            used += format_gaps(file, text + used);
     }
     sprintf(text, "%016" PRIx64, text_hash(text + SEEN_AT, used - SEEN_AT));
     text[SEEN_AT - 1] = ' ';

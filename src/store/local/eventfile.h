@@ -4,7 +4,13 @@
  * it. It contains text, possibly followed by NUL bytes:
  *
  *     CHECKSUM SEEN DROPPED    in hex, 16 digits each; the checksum is of the rest of the text
- *     a line for each event, the newest first
+ *     a line for each of the last EVENTS_KEPT events, the newest first
+ *     the last failure before them
+ *     the gaps                 in hex: how many events are missing above each of the old failures
+ *     the failures before that, the newest first
+ *
+ * The last two parts are optional, and a writer that does not know them drops them. DROPPED is the
+ * first gap for such a writer. The text must stay within EVENTFILE_BYTES for it.
  *
  * A single write replaces the text, and nothing is synced. A torn or damaged file is read as empty,
  * and the next event starts it again. */
@@ -26,10 +32,10 @@ struct eventfile {
     bool damaged;
     /* number of grants that have an event, were unused, or were counted as unseen */
     uint64_t seen;
-    uint64_t dropped; /* as in struct events */
+    uint64_t gaps[FAILURES_KEPT]; /* events missing above lines[EVENTS_KEPT], and so on */
     unsigned count;
-    const char *lines[EVENTS_KEPT + 2]; /* each ends with a newline */
-    char text[EVENTFILE_BYTES];         /* as it was read */
+    const char *lines[EVENTS_KEPT + FAILURES_KEPT]; /* each ends with a newline */
+    char text[EVENTFILE_BYTES];                     /* as it was read */
 };
 
 /* Opens and parses the event file that belongs to the lock file `name`. `access` is O_RDONLY or
@@ -37,6 +43,12 @@ struct eventfile {
  * out->fd. */
 void eventfile_open(const struct directory *dir, const char *name, int access,
                     struct eventfile *out);
+
+/* Parses one of the lines. Returns false if it is malformed. */
+bool eventfile_parse_line(const char *line, struct event *out);
+
+/* Makes `line` the newest event, and drops what is no longer kept. Does not write the file. */
+void eventfile_prepend(struct eventfile *file, const char *line);
 
 /* Writes file->lines to the file. If that fails, as on a full disk, restores the old text. */
 void eventfile_write(const struct eventfile *file);

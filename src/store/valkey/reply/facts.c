@@ -248,23 +248,26 @@ static void parse_last_result_pair(const redisReply *name, const char *text,
     }
 }
 
-/* Reads 'UNSEEN DROPPED UNNOTED', and then the events. */
+/* Reads 'UNSEEN UNNOTED', and then the events. A number among them is the length of a gap. */
 static bool read_events(const redisReply *list, struct events *out) {
-    long long number[3] = {0};
+    enum { UNSEEN, UNNOTED, NUMBERS };
+    long long number[NUMBERS] = {0};
 
     if (!out || list->type != REDIS_REPLY_ARRAY || !list->elements)
         return false;
-    *out = (struct events){.count = 0};
-    if (read_numbers(reply_string_or_null(list->element[0]), 3, number) && number[0] >= 0 &&
-        number[1] >= 0) {
-        out->unseen = (uint64_t)number[0];
-        out->dropped = (uint64_t)number[1];
-    }
+    events_clear(out);
+    if (read_numbers(reply_string_or_null(list->element[0]), NUMBERS, number) &&
+        number[UNSEEN] >= 0)
+        out->unseen = (uint64_t)number[UNSEEN];
     for (size_t i = 1; i < list->elements; i++) {
-        if ((long long)i <= number[2])
-            events_add_unrecorded_death(out, reply_string_or_null(list->element[i]));
+        const redisReply *one = list->element[i];
+
+        if ((long long)i <= number[UNNOTED])
+            events_add_unrecorded_death(out, reply_string_or_null(one));
+        else if (one->type == REDIS_REPLY_INTEGER && one->integer >= 0)
+            events_add_gap(out, (uint64_t)one->integer);
         else
-            events_add(out, reply_string_or_null(list->element[i]));
+            events_add(out, reply_string_or_null(one));
     }
     return true;
 }

@@ -112,7 +112,8 @@ void valkey_write_request_named_args(const struct request *request, struct terms
     add_flag_if(terms, "ends",
                 (kind == REQ_RELEASE || request->job.pause) && request->job.ends_stop);
     add_flag_if(terms, "history", kind == REQ_PEEK && request->peek.history);
-    add_flag_if(terms, "events", kind == REQ_PEEK && request->peek.events);
+    if (kind == REQ_PEEK && request->peek.events)
+        add_named_arg(terms, "events", "", request->peek.events->only_if_failed ? "failed" : "all");
     if (kind == REQ_ACQUIRE)
         add_acquire_named_args(terms, request);
     if (kind == REQ_RELEASE || kind == REQ_RESET || kind == REQ_RENEW)

@@ -105,11 +105,7 @@ local function deaths_of(lock)
     local fence, name = string.match(confirmed_entries[#confirmed_entries] or '', '^(%S+) (%S+)$')
     local last_holder = (lock.grants or 0) .. ' ' .. (name and name .. ' ' .. fence or 'NOBODY')
     if #entries == (name and 1 or 0) then return long_strings.write('who', last_holder) end
-    local list_text, pieces_before_list = table.concat(entries, ' '), count_pieces(last_holder)
-    if lock.keys.write(try, 'HSET', split_into_fields(
-      'who', last_holder, 1, split_into_fields('who', list_text, pieces_before_list + 1))) then
-      long_strings.delete('who', pieces_before_list + count_pieces(list_text))
-    end
+    long_strings.write_with_list('who', last_holder, table.concat(entries, ' '))
   end
 
   return dead_holders

@@ -53,5 +53,15 @@ local function texts_of(keys)
     return true
   end
 
+  -- Replaces the string in `field`, and puts `list_text` into the pieces after it. A reader of
+  -- `field` does not see these, and a write or a delete removes them.
+  function long_strings.write_with_list(field, text, list_text)
+    local pieces = count_pieces(text)
+    if keys.write(try, 'HSET', split_into_fields(
+      field, text, 1, split_into_fields(field, list_text, pieces + 1))) then
+      long_strings.delete(field, pieces + count_pieces(list_text))
+    end
+  end
+
   return long_strings
 end
