@@ -17,6 +17,12 @@ int64_t store_limit_postponement(const struct request *request, int64_t until_ms
                                         : until_ms;
 }
 
+bool store_is_waiting_pause(const char *token) {
+    const char *note = strrchr(token, ':');
+
+    return strncmp(token, "vl1:", strlen("vl1:")) == 0 && strcmp(note, ":vlock%20pause") == 0;
+}
+
 bool store_is_marker(const char *token) {
     return strncmp(token, STORE_GROUP_MARKER, strlen(STORE_GROUP_MARKER)) == 0 ||
            strncmp(token, STORE_STOP_MARKER, strlen(STORE_STOP_MARKER)) == 0;

@@ -35,14 +35,14 @@ cases_were_covered() { jq -e '[.[$ARGS.positional[]] >= 5] | all' local.json --a
     check_both_stores_against_oracle "$(rounds 4000 30000)" jobs
     cases_were_covered shares 'already done' superseded outranked preempted stop 'end stop' 'lost replies' \
         'stops of shares' 'stops of what is only kept' died forget 'equal serials' unused \
-        unseen 'old failures'
+        unseen 'old failures' 'promote: done' 'remove: done' 'clear: done'
 }
 
 @test "random operations with pause, --during-pause, resume and --pause-unless-done match the oracle" {
     check_both_stores_against_oracle "$(rounds 3000 30000)" pauses
     cases_were_covered pause during resume 'pause after stop' 'releases into a pause' 'died during a pause' \
         'pauses that end too soon' 'resumes beside a run' 'lost replies' 'armed releases' \
-        'armed leases that end' 'armed stops' 'two pauses beneath a run'
+        'armed leases that end' 'armed stops' 'two pauses beneath a run' 'promotions behind a pause'
 }
 
 @test "random pause and resume commands on several locks, by name and with --match, match the oracle" {

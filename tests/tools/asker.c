@@ -27,6 +27,7 @@ struct client {
     struct request request;
     struct underlying_pause underlying_pause;
     struct armed_pause unless;
+    struct steer steer;
 };
 
 static struct holding holders[MAX_CLIENTS];
@@ -38,7 +39,8 @@ static const char *const VERBS[] = {
     [REQ_ACQUIRE] = "acquire", [REQ_WITHDRAW] = "withdraw", [REQ_RELEASE] = "release",
     [REQ_EXTEND] = "extend",   [REQ_RESET] = "reset",       [REQ_RENEW] = "renew",
     [REQ_RECOVER] = "recover", [REQ_BREAK] = "break",       [REQ_STOP] = "stop",
-    [REQ_CALL] = "",           [REQ_PEEK] = "peek",         [REQ_FORGET] = "forget"};
+    [REQ_CALL] = "",           [REQ_PEEK] = "peek",         [REQ_FORGET] = "forget",
+    [REQ_STEER] = "steer"};
 
 static const char *const OUTCOMES[] = {
     [DONE] = "DONE",     [HELD] = "HELD",       [LOST] = "LOST",       [SPENT] = "SPENT",
@@ -190,6 +192,8 @@ static void send_and_print_answer(struct client *client, struct loop *loop) {
            answer.grant.stopping, answer.loss_reason == LOSS_REASON_STOPPED);
     printf(",\"preempted\":%d,\"since_ms\":%" PRId64 ",\"once_left_ms\":%" PRId64,
            answer.grant.preempted, answer.grant.since_ms, answer.declined.once_left_ms);
+    printf(",\"whose\":\"%s\",\"steered\":[%u,%u,%d]", answer.whose, answer.steered.count,
+           answer.steered.too_old, answer.steered.is_shared);
     print_serial("serial", answer.declined.has_serial, answer.declined.serial);
     if (client->request.kind == REQ_PEEK)
         print_peek(&answer);
@@ -225,6 +229,11 @@ static bool handle_line(struct client *client, const struct address *address, st
         snprintf(client->unless.token, sizeof client->unless.token, "%s",
                  text_field(words, "unless"));
         client->request.job.unless = &client->unless;
+    }
+    if (client->request.kind == REQ_STEER) {
+        client->steer = (struct steer){.action = (unsigned)number_field(words, "action"),
+                                       .ids = text_field(words, "waiters")};
+        client->request.steer = &client->steer;
     }
     client->store->writes_events = number_field(words, "events");
     send_and_print_answer(client, loop);

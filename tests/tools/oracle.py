@@ -2,9 +2,9 @@
 """oracle.py ASKER URL SEED STEPS [jobs|pauses]: a model-based test. It sends random requests to a real store through
 asker.c, and compares each answer, and the lock's state after each step, with a model.
 
-`jobs` adds results, skips, --once, --latest, --serial, --preempt, --hold-for, stops and forget, and also compares the
-history and its events. `pauses` further adds pauses by operators, failures and releases, runs during them, resumes, and
---pause-unless-done. On a server, the foreign client connects to VLOCK_TEST_SOCKET.
+`jobs` adds results, skips, --once, --latest, --serial, --preempt, --hold-for, stops, forget and `vlock queue`, and also
+compares the history and its events. `pauses` further adds pauses by operators, failures and releases, runs during them,
+resumes, and --pause-unless-done. On a server, the foreign client connects to VLOCK_TEST_SOCKET.
 
 The steps depend on SEED alone, so two stores that pass have given the same answers. Each episode of steps uses a new
 lock. Leases last for an hour, and a step expires one by resetting it to a millisecond. But an unconfirmed hand-off
@@ -24,7 +24,8 @@ MINUTE_MS, HOUR_MS, DAY_MS = 60000, 3600000, 86400000
 MIN_CLAIM_SECONDS = 0.1
 STEPS_PER_EPISODE, MAX_ATTEMPTS, MAX_CLIENTS = 100, 25, 12
 OPERATOR_CONNECTION, FOREIGN_CONNECTION = 30, 31  # connection numbers that no ordinary client uses
-ALREADY_DONE, SUPERSEDED = 1, 2
+ALREADY_DONE, SUPERSEDED, REMOVED = 1, 2, 3
+STEERING = "promote", "remove", "clear"  # the actions of struct steer
 MANUAL_PAUSE_PID, FAILURE_PAUSE_PID = 2**31 - 1, 2**31 - 2  # the reserved PIDs that mark a token as a pause
 EVENTS_KEPT, FAILURES_KEPT, USER_BACKFILL_EVENTS = 20, 10, 4
 OWN_USER = pwd.getpwuid(os.geteuid()).pw_name
@@ -69,8 +70,9 @@ class Client:
     def __init__(self, serial, connection, limit, **options):
         self.connection, self.limit, self.options = connection, limit, options
         self.id = new_id()
-        self.token = f"vl1:{new_id()}:1:{serial}:host:c{serial}"
-        self.name = f"vl1:{0:032}:1:{serial}:host:c{serial}"
+        note = "vlock%20pause" if "ahead" in options else f"c{serial}"
+        self.token = f"vl1:{new_id()}:1:{serial}:host:{note}"
+        self.name = f"vl1:{0:032}:1:{serial}:host:{note}"
         self.held_limit = self.slot = self.fence = self.since = None  # set while the client holds the lock
         self.listens = self.confirmed = self.stopped = self.has_result = False
         self.superseded_by = None
@@ -150,6 +152,14 @@ class LockModel:
         self.admit_waiters()
         return "DONE"
 
+    def is_shared(self):
+        return any(one.held_limit > 1 for one in self.holders) or any(one.limit > 1 for one in self.queue)
+
+    def promote(self, client):
+        ahead = self.queue[:self.queue.index(client)]
+        self.queue.remove(client)
+        self.queue.insert(max((at + 1 for at, one in enumerate(ahead) if "ahead" in one.options), default=0), client)
+
     def remove(self, client):
         for clients in self.holders, self.queue:
             if client in clients:
@@ -189,7 +199,8 @@ class EventsModel:
         if self.new:
             expect("deaths that a later event has passed over", self.deaths, [])
         for event in noted + self.new:
-            event[self.UNSEEN], self.unseen = self.unseen, 0
+            if event[self.KIND] not in STEERING:
+                event[self.UNSEEN], self.unseen = self.unseen, 0
             self.reported.append(event)
         self.new, newest = [], self.reported[::-1]
         old_failures = [at for at, event in enumerate(newest) if at >= EVENTS_KEPT and self.is_failure(event)]
@@ -815,6 +826,60 @@ class Episode:
         self.model.admit_waiters()
         return True
 
+    # ---- steps for `vlock queue`
+
+    def steer(self, action, waiter, count, is_shared=False):
+        fields = {"token": self.operator.token, "id": new_id(), "action": STEERING.index(action),
+                  "waiters": waiter.id if waiter else ""}
+        # Only a server can get a request twice.
+        for _ in range(2 if self.rand.random() < 0.3 and self.store.server else 1):
+            answer = self.store.ask(OPERATOR_CONNECTION, "steer", **fields)
+            expect(f"{action} of {waiter}", (answer["outcome"], answer["steered"]), ("DONE", [count, 0, is_shared]))
+        if count:
+            self.coverage[f"{action}: done"] += 1
+            self.history.events.add(action, 0, self.operator.name)
+
+    def pick_waiter_to_steer(self):
+        """Now and then, the waiter has got the lock or has left."""
+        others = self.model.holders + self.former_clients[-2:]
+        return self.pick_client(self.model.queue if self.rand.random() < 0.8 else others)
+
+    def step_promote(self):
+        client = self.pick_waiter_to_steer()
+        if not client:
+            return False
+        is_done = client in self.model.queue and not self.model.is_shared()
+        self.steer("promote", client, int(is_done), self.model.is_shared())
+        if is_done:
+            self.model.promote(client)
+            self.coverage["promotions behind a pause"] += self.model.queue[0] is not client
+        return True
+
+    def step_remove(self):
+        client = self.pick_waiter_to_steer()
+        if not client:
+            return False
+        removed = [client] * (client in self.model.queue)
+        self.steer("remove", client, len(removed))
+        return self.end_removed(removed)
+
+    def step_clear(self):
+        removed = [client for client in self.model.queue if "ahead" not in client.options]
+        self.steer("clear", None, len(removed))
+        return self.end_removed(removed)
+
+    def end_removed(self, removed):
+        """Each removed waiter learns of it, whether it asks again or withdraws. That counts no skip."""
+        for client in removed:
+            verb, outcome, fields = self.rand.choice([("acquire", "HELD", client.options),
+                                                      ("withdraw", "DONE", {"skips": 1})])
+            answer = self.send(client, verb, outcome, id=client.id, ttl_ms=HOUR_MS, limit=client.limit, **fields)
+            expect(f"the removal of {client}", (answer["declined"], answer["whose"]), (REMOVED, self.operator.name))
+            self.remove_client(client)
+        if removed:
+            self.trigger_hand_off()
+        return True
+
     # ---- steps for pauses
 
     def convert_to_pause(self, client, pid, **fields):
@@ -886,7 +951,8 @@ class Episode:
         weights = {"arrive": 26, "confirm": 30, "ask_again": 5, "release": 16, "withdraw": 4, "keep": 4, "break": 2,
                    "former_holder": 2, "same_token": 1, "expiry": 3, "death": 3, "foreign": 5}
         if self.jobs:
-            weights.update(latest=14, stop=4, end_stop=10, hold_for=3, forget=2, recover=6, unused=8)
+            weights.update(latest=14, stop=4, end_stop=10, hold_for=5, forget=2, recover=6, unused=8, promote=6, remove=3,
+                           clear=1)
         if self.jobs == "pauses":
             weights.update(pauser=5, pause=12, pause_after_stop=15, during=25, resume=12, arrive=12, latest=6, expiry=7,
                            stop=9, end_stop=15)

@@ -34,6 +34,9 @@ void local_queue_leave(struct local_txn *txn);
 /* Removes the waiter with this id from the queue, if present, and wakes it so that it retries. */
 void local_queue_remove_waiter(struct local_txn *txn, const char *id);
 
+/* Makes the waiter retry at once. Returns false if it cannot be notified. */
+bool local_queue_wake(const struct local_txn *txn, const struct queue_entry *entry);
+
 /* Wakes all waiters except the requester, so that they retry. */
 void local_queue_notify_all(const struct local_txn *txn);
 
@@ -43,5 +46,13 @@ bool local_queue_has_waiter(const struct local_txn *txn, const char *id);
 
 /* Counts the waiters, and lists them for REQ_PEEK. */
 void local_queue_list(struct local_txn *txn);
+
+/* ---- steer.c: `vlock queue` ---- */
+
+/* Handles REQ_STEER, and sets txn->steered. */
+enum outcome local_steer(struct local_txn *txn);
+
+/* If an operator has removed the requester from the queue, sets txn->declined and returns true. */
+bool local_decline_if_removed(struct local_txn *txn);
 
 #endif

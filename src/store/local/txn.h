@@ -56,9 +56,11 @@ struct local_txn {
     bool group_changed;   /* `group` must be written, and then `record` */
     bool notify_first;    /* the first waiter may get the lock sooner than it expects */
 
-    int64_t success_ms;     /* for DECLINED_DONE: when the successful run began */
-    struct rank superseder; /* for DECLINED_SUPERSEDED: the rank of the newer run */
+    int64_t success_ms;                   /* for DECLINED_DONE: when the successful run began */
+    struct rank superseder;               /* for DECLINED_SUPERSEDED: the rank of the newer run */
+    char removed_by[TOKEN_MAX_BYTES + 1]; /* for DECLINED_REMOVED: the operator's name */
     enum declined declined;
+    struct steered steered;
     uint64_t stopped_fence; /* fence of the requester's stopped grant (LOSS_REASON_STOPPED), or 0 */
     bool became_latest;     /* the requester has become the newest --latest waiter */
     bool unrecorded;        /* the job's result could not be saved */

@@ -31,6 +31,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "store/local/grant.h"
+#include "store/local/removal.h"
 #include "store/waiting.h"
 
 enum {
@@ -43,6 +44,8 @@ void local_wait_end(struct local_lock *lock) {
     struct local_store *store = local_store_of(lock);
     struct local_wait *wait = &lock->wait;
 
+    if (wait->is_removed)
+        removal_delete(&store->dir, store->bell.name, wait->id);
     if (*wait->id) {
         table_remove(&store->waiters, &wait->entry);
         if (store->waiters.count == 0)

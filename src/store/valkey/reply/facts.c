@@ -325,6 +325,25 @@ static bool read_failure_pause(const char *text, struct answer *out, struct repl
     return true;
 }
 
+/* Parses 'COUNT TOO_OLD IS_SHARED'. */
+static bool read_steered(const char *text, struct steered *out) {
+    enum { COUNT, TOO_OLD, IS_SHARED, NUMBERS };
+    long long number[NUMBERS];
+
+    if (!read_numbers(text, NUMBERS, number) || number[COUNT] < 0 || number[TOO_OLD] < 0)
+        return false;
+    *out = (struct steered){.count = (unsigned)number[COUNT],
+                            .too_old = (unsigned)number[TOO_OLD],
+                            .is_shared = number[IS_SHARED] == 1};
+    return true;
+}
+
+static bool read_removal(const char *text, struct answer *out) {
+    out->declined.why = DECLINED_REMOVED;
+    read_name(text, out->whose);
+    return true;
+}
+
 static bool parse_name_value_pair(const struct request *request, const redisReply *name,
                                   const redisReply *value, struct answer *out,
                                   struct reply_extras *extras) {
@@ -343,6 +362,10 @@ static bool parse_name_value_pair(const struct request *request, const redisRepl
         return true;
     if (valkey_is_text(name, "limits"))
         return read_waiter_limits(request, text);
+    if (valkey_is_text(name, "steered"))
+        return read_steered(text, &out->steered);
+    if (valkey_is_text(name, "removed"))
+        return read_removal(text, out);
     if (valkey_is_text(name, "grace"))
         return read_grace_period(text, false, &out->grace);
     if (valkey_is_text(name, "under"))

@@ -2,6 +2,7 @@
  * everything, because the server cannot be trusted. */
 #include "store/valkey/reply/reply.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -135,7 +136,7 @@ static bool read_listing_batch(struct listing *listing, const redisReply *reply,
 }
 
 /* Parses the elements that peek.lua adds: the number of waiters, a list of the first waiters as
- * 'TICKET TOKEN', and how often the lock was granted. */
+ * 'ARRIVAL:ID TOKEN', and how often the lock was granted. */
 static bool read_waiters(const struct request *request, const redisReply *reply, size_t count,
                          struct answer *out) {
     const redisReply *list;
@@ -154,9 +155,11 @@ static bool read_waiters(const struct request *request, const redisReply *reply,
 
         if (!blank)
             return false;
-        /* A ticket is the time of arrival in us. */
+        /* ARRIVAL is in microseconds. */
         waiter->since_ms = (int64_t)(strtoull(one->str, NULL, 10) / 1000);
         waiter->limit = 1;
+        *waiter->id = '\0';
+        (void)sscanf(one->str, "%*[0-9]:%32[0-9a-f]", waiter->id);
         valkey_copy_token(waiter->token, blank + 1, one->len - (size_t)(blank + 1 - one->str));
     }
     out->queue.waiting = (unsigned)element_at(reply, AT_WAITING)->integer;
@@ -210,6 +213,7 @@ static bool must_name_our_token(const struct request *request, enum verdict verd
     case REQ_BREAK:
     case REQ_STOP:
     case REQ_FORGET:
+    case REQ_STEER:
     case REQ_CALL:
     case REQ_PEEK:
     case REQ_LIST:

@@ -102,6 +102,16 @@ static void add_acquire_named_args(struct terms *terms, const struct request *re
     add_flag_if(terms, "skip", job->skips && !request->waits);
 }
 
+static void add_steering_args(struct terms *terms, const struct steer *steer) {
+    static const char *const words[] = {
+        [STEER_PROMOTE] = "promote", [STEER_REMOVE] = "remove", [STEER_CLEAR] = "clear"};
+
+    add_named_arg(terms, "steer", "", words[steer->action]);
+    add_named_arg(terms, "waiters", "", steer->ids);
+    if (steer->arrived_ms)
+        add_number(terms, "arrived", (uint64_t)steer->arrived_ms);
+}
+
 void valkey_write_request_named_args(const struct request *request, struct terms *terms) {
     enum request_kind kind = request->kind;
 
@@ -122,6 +132,8 @@ void valkey_write_request_named_args(const struct request *request, struct terms
         add_named_arg(terms, "pause", "", request->job.pause);
     if ((kind == REQ_BREAK || kind == REQ_STOP) && request->revocation.by)
         add_named_arg(terms, "by", "", request->revocation.by);
+    if (request->steer)
+        add_steering_args(terms, request->steer);
     if (request->revocation.grace_ends_ms)
         add_number(terms, "grace", (uint64_t)request->revocation.grace_ends_ms);
     add_flag_if(terms, "spares", request->revocation.grace_ends_ms && !request->token);

@@ -30,6 +30,7 @@ const struct policy policies[POLICIES] = {
     [REQ_BREAK]       = {.script = LUA_BREAK, .ends_grant = true, .spares_keys = true},
     [REQ_STOP]        = {.script = LUA_STOP, .ends_grant = true, .spares_keys = true},
     [REQ_FORGET]      = {.script = LUA_FORGET},
+    [REQ_STEER]       = {.script = LUA_STEER, .label = "queue", .ack = ACK_WRITE},
     [REQ_CALL]        = {.script = LUA_MEMBER, .label = "the request"},
     [REQ_PEEK]        = {.script = LUA_PEEK, .label = "status", .only_reads = true,
                          .heeds_restart = true, .spares_keys = true},

@@ -1,5 +1,5 @@
 --@script keys=5 #!lua flags=allow-oom
---@parts state lock names grants events deaths pauses skips free waiters queue handoff undo plain
+--@parts state lock names grants events deaths pauses skips free waiters queue handoff undo steering plain
 --@group-variant shares group
 -- Undoes the acquire with this id. Leaves a mark that refuses the acquire if it is still on its
 -- way, gives up its place in the queue, and releases the lock if the acquire has got it.
@@ -10,6 +10,9 @@ local answer = group and group.update_and_answer or lock.answer
 
 local undo = undo_of(lock, group)
 undo.mark()
-if lock.terms.skip then skips_of(lock).note(lock.head and group.oldest() or lock.held) end
+-- A run that has several requests must learn of a removal, or it would go on with the others.
+if not steering_of(lock).tell_if_removed() and lock.terms.skip then
+  skips_of(lock).note(lock.head and group.oldest() or lock.held)
+end
 undo.back_out()
 return answer(YES)
