@@ -105,9 +105,9 @@ function parse(line) {
 }
 
 // Runs vlock, and shows its messages while it runs. Calls `started` with the process. Returns
-// { status, output, error, superseded }: the exit status, or the name of the signal that ended
-// vlock; its standard output; its error message, which is left to the caller; and whether a newer
-// waiter took its place.
+// { status, output, error, superseded, removed }: the exit status, or the name of the signal that
+// ended vlock; its standard output; its error message, which is left to the caller; whether a newer
+// waiter took its place; and whether an operator removed it from the queue.
 function vlock(settings, args, started = () => {}) {
     return new Promise((resolve, reject) => {
         const stdio = ["ignore", "pipe", "pipe"];
@@ -118,10 +118,10 @@ function vlock(settings, args, started = () => {}) {
         child.on("close", (code, signal) => resolve({ ...result, status: code ?? signal }));
         child.stdout.setEncoding("utf8").on("data", (text) => result.output += text);
         createInterface({ input: child.stderr }).on("line", (line) => {
-            const { level, name, message, superseded } = parse(line);
+            const { level, name, message, superseded, removed } = parse(line);
 
             if (level === "error")
-                Object.assign(result, { error: message, superseded });
+                Object.assign(result, { error: message, superseded, removed });
             else
                 say(name ? `${name}: ${message}` : message);
         });

@@ -13,6 +13,13 @@ enum outcome acquisition_refuse(struct acquisition *acq, enum acquire_refusal ki
     return HELD;
 }
 
+enum outcome acquisition_refuse_as_removed(struct acquisition *acq) {
+    acquisition_set_current_lock(acq, acq->result.removed_from);
+    acq->lost = NULL; /* no reason to begin again */
+    acq->holder.declined.why = DECLINED_REMOVED;
+    return acquisition_refuse(acq, REFUSAL_REMOVED);
+}
+
 enum outcome acquisition_record_refusal(struct acquisition *acq, enum acquire_refusal kind) {
     holder_subtract_elapsed_time(&acq->holder);
     return acquisition_refuse(acq, inherited_find_holder(acq->lock->name, acq->holder.holder)

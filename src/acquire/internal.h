@@ -16,6 +16,9 @@ void acquisition_set_current_lock(struct acquisition *acq, struct lock *lock);
  * is an enclosing run or script that waits for this process, and `kind` otherwise. */
 enum outcome acquisition_record_refusal(struct acquisition *acq, enum acquire_refusal kind);
 
+/* Returns HELD, and makes the removal in acq->result the reason. */
+enum outcome acquisition_refuse_as_removed(struct acquisition *acq);
+
 /* ---- release.c ---- */
 
 /* Releases all locks, so that the acquisition can start again. Returns DONE unless a retry is
@@ -84,6 +87,11 @@ enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome 
 /* Checks after a wait that we still hold the locks acquired earlier, by renewing all but acq->lock.
  * The notification that one was lost might not have arrived yet. */
 enum outcome acquisition_verify_still_held(struct acquisition *acq, struct error *why);
+
+/* For --any: waits until the store has taken us out of the queues of the other locks, or until
+ * `until_ms`. These answers show a removal whose message has not arrived. */
+enum outcome acquisition_await_withdrawals(struct acquisition *acq, int64_t until_ms,
+                                           struct error *why);
 
 /* ---- round.c ---- */
 

@@ -30,6 +30,8 @@ enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome 
     const struct lock *lock = acq->lock;
     enum declined declined = acq->holder.declined.why;
 
+    if (acq->result.removed_from && outcome != STOPPED)
+        return acquisition_refuse_as_removed(acq);
     if (outcome == HELD && declined)
         return acquisition_refuse(acq, declined == DECLINED_DONE ? REFUSAL_ALREADY_DONE
                                                                  : REFUSAL_SUPERSEDED);
@@ -90,9 +92,16 @@ int64_t acquisition_record_holder(struct acquisition *acq, const struct answer *
     return poll_ms;
 }
 
-/* Updates the set with `event`, and records whether `vlock stop` has revoked a lock. Publishes the
- * locks that we now hold to the main process, which releases them if we are killed. */
+/* Updates the set with `event`, and records whether `vlock stop` has revoked a lock or `vlock
+ * queue` has removed us. Publishes the locks that we now hold to the main process, which releases
+ * them if we are killed. */
 static void apply_lock_event(struct acquisition *acq, struct lock_event *event) {
+    if (event->by.type == STORE_ANSWERED &&
+        (event->by.outcome == HELD || event->by.outcome == DONE) &&
+        event->by.answer.declined.why == DECLINED_REMOVED) {
+        acq->result.removed_from = event->lock;
+        stpcpy(acq->result.removed_by, event->by.answer.whose);
+    }
     set_on_event(&acq->set, event);
     if (event->type == LOCK_RELEASED)
         paused_handle_release_of_other_lock(event);
@@ -267,6 +276,29 @@ enum outcome acquisition_verify_still_held(struct acquisition *acq, struct error
             lock_renew_by(event.lock, 0);
         else /* renewed, or the renewal failed and we rely on the remaining lease */
             unconfirmed &= ~((uint64_t)1 << ((struct set_member *)event.lock - acq->set.members));
+    }
+    return DONE;
+}
+
+static bool is_leaving_a_queue(const struct lock_set *set) {
+    for (unsigned i = 0; i < set->all_count; i++)
+        if (set->all[i].lock.fsm.state == FSM_WITHDRAWING && set->all[i].lock.was_held)
+            return true;
+    return false;
+}
+
+enum outcome acquisition_await_withdrawals(struct acquisition *acq, int64_t until_ms,
+                                           struct error *why) {
+    struct lock_event event;
+
+    while (is_leaving_a_queue(&acq->set)) {
+        enum wake wake = lock_poll_next(acq->plan.at->store, acq->plan.loop, until_ms, &event);
+
+        if (wake != WAKE_READY)
+            return wake == WAKE_STOP ? error_set(why, STOPPED, EXIT_BUSY, "stopped") : DONE;
+        apply_lock_event(acq, &event);
+        if (event.type == LOCK_LOST)
+            return acquisition_record_loss(acq, &event, why);
     }
     return DONE;
 }

@@ -66,6 +66,9 @@ const char *holder_grace_reason(const struct answer *answer);
 void holder_describe_refusal(char *text, size_t size, const struct answer *answer, unsigned limit,
                              const struct waiter *first);
 
+/* Writes "removed from the queue by USER on HOST". `by` is the operator's name. */
+void holder_describe_removal(char *text, size_t size, const char *by);
+
 /* Describes one holder of a shared lock or semaphore: "HOST pid PID for SPAN (NOTE), slot 2 of 3,
  * LEFT left, fence N". */
 void holder_describe_share(char *text, size_t size, const struct holding *share);

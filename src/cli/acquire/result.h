@@ -23,8 +23,8 @@ int acquire_result_report(const struct acquisition *acq, const struct context *c
 void acquire_result_fill_log(const struct acquisition *acq, const struct lock *lock,
                              struct log_entry *entry);
 
-/* Returns the word that --log records as the outcome: "already-done", "superseded", or the result
- * of log_outcome(). */
+/* Returns the word that --log records as the outcome: "already-done", "superseded", "removed", or
+ * the result of log_outcome(). */
 const char *acquire_result_log_word(const struct acquisition *acq, enum outcome outcome,
                                     int status);
 

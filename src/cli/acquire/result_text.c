@@ -197,6 +197,13 @@ static enum outcome describe_superseded_by_newer_run(const struct acquisition *a
                      who, note);
 }
 
+static enum outcome describe_removal(const struct acquisition *acq, struct error *why) {
+    char text[HOLDER_BYTES];
+
+    holder_describe_removal(text, sizeof text, acq->result.removed_by);
+    return error_set(why, HELD, EXIT_BUSY, "%s", text);
+}
+
 static enum outcome describe_refusal(const struct acquisition *acq, const struct context *ctx,
                                      struct error *why) {
     if (acq->result.caller_slots)
@@ -222,6 +229,8 @@ enum outcome acquire_result_explain(const struct acquisition *acq, const struct 
                                           why);
     if (acq->result.kind == REFUSAL_ALREADY_DONE)
         return describe_already_done(acq, why);
+    if (acq->result.kind == REFUSAL_REMOVED)
+        return describe_removal(acq, why);
     if (acq->result.kind == REFUSAL_SUPERSEDED)
         return describe_superseded_by_newer_run(acq, why);
     return append_may_be_held_warning(acq, describe_refusal(acq, ctx, why), why);
