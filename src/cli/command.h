@@ -45,8 +45,8 @@ int help_print_overview(void);
 typedef int command_fn(const struct options *options, const struct startup_state *found);
 
 command_fn cmd_acquire, cmd_release, cmd_extend, cmd_reacquire, cmd_owned, cmd_locked, cmd_run,
-    cmd_script, cmd_status, cmd_history, cmd_list, cmd_wait, cmd_session, cmd_break, cmd_stop,
-    cmd_pause, cmd_resume, cmd_forget, cmd_doctor, cmd_repair, cmd_config, cmd_crontab, cmd_help,
-    cmd_completion, cmd_version;
+    cmd_script, cmd_status, cmd_history, cmd_queue, cmd_list, cmd_wait, cmd_session, cmd_break,
+    cmd_stop, cmd_pause, cmd_resume, cmd_forget, cmd_doctor, cmd_repair, cmd_config, cmd_crontab,
+    cmd_help, cmd_completion, cmd_version;
 
 #endif

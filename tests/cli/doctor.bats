@@ -157,6 +157,11 @@ uses_every_command() {
         gives 0 list --json
         jq -e '.complete and .locks[0].waiting == 1' <<<"$output"
         gives 0 list --foreign '*'
+        gives 0 queue --promote "$(uname -n):$waiter" "$name"
+        background "$VLOCK_BIN" run "$name" -- true
+        until_true 20 eval '[ "$("$VLOCK_BIN" queue --json "$name" | jq .waiting)" = 2 ]'
+        gives 0 queue --remove "$(uname -n):$!" "$name"
+        ends 75 $!
         waits_out 75 wait "$name"
         gives 0 release --token "$TOKEN" "$name"
         gives 0 wait -w 10m "$name"

@@ -146,6 +146,7 @@ with_pipe() {
     gives 1 locked deploy
     runs stop
     runs history
+    runs queue
     runs forget
     echo '@daily backup' >old
     runs crontab

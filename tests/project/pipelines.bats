@@ -415,6 +415,19 @@ job_is_refused() {
     is_left_alone
 }
 
+@test "github: a job that an operator removes from the queue fails, and names the operator" {
+    take -t 10m "$K"
+    for mode in hold acquire; do
+        job 'touch begun' name="$K" mode=$mode ttl=10m
+        until_true 30 wait_for_it "$K" 1
+        gives 0 queue --remove "$("$VLOCK_BIN" queue "$K" | awk '$1 == 1 { print $2 }')" "$K"
+        fails "$K was not acquired" "removed from the queue by $(id -un)"
+        [ ! -e begun ]
+    done
+    held_by "$K" "$TOKEN"
+    wait_for_it "$K" 0
+}
+
 @test "github: with serial, an older build is refused after a newer one, and a re-run of the newer one is accepted" {
     job '"$VLOCK_BIN" break --yes "$K"; "$VLOCK_BIN" run --reenter "$K" -- true; echo $? >status' name="$K" serial=41
     fails "$K was lost"

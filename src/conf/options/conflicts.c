@@ -49,6 +49,8 @@ static const struct conflict {
     const char *reason;
 } conflicts[] = {
     {OF(OPT_NONBLOCK), OF(OPT_WAIT), NULL, "use one of them"},
+    {OF(OPT_PROMOTE), OF(OPT_REMOVE, OPT_CLEAR), NULL, "use one of them"},
+    {OF(OPT_REMOVE), OF(OPT_CLEAR), NULL, "use one of them"},
     {OF(OPT_TOKEN), OF(OPT_TOKEN_ENV), has_both_token_options, "each names the token" USE_ONE},
     {OF(OPT_SHARED), OF(OPT_SLOTS), NULL, "--shared lets any number in, --slots at most N" USE_ONE},
     {OF(OPT_ANY), OF(OPT_LOCK), NULL, "--any takes one of its locks, and -l all" NEST},

@@ -17,7 +17,7 @@
 #define COMMANDS(X) \
     /* take the name of a lock: */ \
     X(ACQUIRE) X(RELEASE) X(EXTEND) X(REACQUIRE) X(OWNED) X(LOCKED) X(RUN) X(STATUS) X(WAIT) \
-    X(BREAK) X(STOP) X(FORGET) X(PAUSE) X(RESUME) X(SCRIPT) X(HISTORY) \
+    X(BREAK) X(STOP) X(FORGET) X(PAUSE) X(RESUME) X(SCRIPT) X(HISTORY) X(QUEUE) \
     /* work on many locks: */ X(SESSION) X(LIST) X(REPAIR) \
     /* use the store's settings: */ X(CONFIG) X(DOCTOR) X(CRONTAB) \
     /* the others: */ X(HELP) X(COMPLETION) X(VERSION)
@@ -116,6 +116,9 @@ enum option {
     OPT_NO_REPLACE,
     OPT_FENCE,
     OPT_FOREIGN,
+    OPT_PROMOTE,
+    OPT_REMOVE,
+    OPT_CLEAR,
     OPT_YES,
     OPT_AS,
     OPT_NO_RENEW,
