@@ -281,6 +281,28 @@ class JudgeTest(unittest.TestCase):
         self.assert_finds(None, superseded, held_lock(5, 6, 1, began=3.5, options=("--latest",)))
         self.assert_finds("false refusals", superseded, held_lock(5, 6, 1, began=3.5))
 
+    def test_only_a_removed_waiter_gives_up_and_it_never_comes_back(self):
+        removed = refused_run(1, 3, wait=8, note="w", outcome="removed", said="removed from the queue by root")
+        removal = call("remove", 2, target="w")
+        self.assert_finds(None, removed, removal)
+        self.assert_finds(None, removed, call("clear", 2))
+        self.assert_finds("false refusals", removed)
+        self.assert_finds("false refusals", removed, call("remove", 2, 79, target="other"))
+        self.assert_finds("revived waiters", removed, removal, call("status", 2.5, waiters=("w",)))
+        self.assert_finds("revived waiters", held_lock(3, 4, 1, began=1, note="w"), removal)
+        self.assert_finds(None, held_lock(3, 4, 1, began=1, note="w"), removal, fault(DATA_LOSS, 2, 2.5))
+        older = held_lock(3, 4, 1, began=1, note="w", program="older")
+        self.assert_finds(None, older, call("remove", 2, 76, target="w"))
+        self.assert_finds("failures", held_lock(3, 4, 1, began=1, note="w"), call("remove", 2, 76, target="w"))
+
+    def test_a_promoted_waiter_is_first_until_another_is_promoted(self):
+        waiters = held_lock(5, 6, 1, began=1, note="v"), held_lock(7, 8, 2, began=1.5, note="w")
+        promotion, behind = call("promote", 2, target="w"), call("status", 4, waiters=("v", "w"))
+        self.assert_finds(None, *waiters, promotion, call("status", 4, waiters=("w", "v")))
+        self.assert_finds("ignored promotions", *waiters, promotion, behind)
+        self.assert_finds(None, *waiters, promotion, call("promote", 3, target="v"), behind)
+        self.assert_finds("failures", *waiters, call("promote", 2, 64, target="w"))
+
     def test_a_lock_still_held_after_its_release_or_break_is_reported(self):
         for verb in "release", "break":
             end = call(verb, 2, fence=1)

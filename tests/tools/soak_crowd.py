@@ -31,7 +31,7 @@ LEFTOVER_DEEDS = ("stray", "deaf", "daemon")
 DEED_WEIGHTS = {"plain": 30, "stray": 3, "deaf": 2, "daemon": 3, "main": 4, "guard": 4, "both": 1, "group": 1,
                 "term": 3, "freeze": 2, **dict.fromkeys(GROUP_SIGNALS, 1)}
 # What some scenarios need, and not every store has.
-FEATURES = {"shares", "stop", "latest", "endless", "serial", "login", "during", "armed"}
+FEATURES = {"shares", "stop", "latest", "endless", "serial", "login", "during", "armed", "steer"}
 MINUTE, HOUR, DAY = 60, 3600, 86400
 PERIOD_SECONDS = {"* * * * *": MINUTE, "hour": HOUR, "day": DAY}
 EARLY_START_SECONDS = 1.9  # a run that starts this shortly before a --once period counts for that period
@@ -224,6 +224,21 @@ class Client:
             call.holders = tuple(filter(None, (it.get("fence") for it in lock.get("holders") or [lock])))
         call.waiters = tuple(it["note"] for it in lock.get("waiters") or [])
         return call, lock
+
+    def steer(self, verb, name, rand):
+        """Clears the queue, or promotes or removes a random run in it. Other waiters share their HOST:PID."""
+        waiters = self.status(name)[1].get("waiters") or []
+        runs = {turn.note for turn in self.record.turns if turn.kind == "run"}
+        waiters = [it for it in waiters if it["note"] in runs and it["pid"]]
+        if not waiters:
+            return
+        waiter = rand.choice(waiters)
+        call = Call(verb, name, now(), target="" if verb == "clear" else waiter["note"])
+        self.run_command(call, ["queue", f"--{verb}", f"{waiter['host']}:{waiter['pid']}" if call.target else "--yes",
+                                name])
+        call.ended = now()
+        self.record.calls.append(call)
+        self.status(name)
 
     def run(self, names, seconds, after=0, fails=False, env=(), fds=(), steps=(), meanwhile=None, turn=None, **fields):
         """Runs section.sh under `vlock run` for `seconds`, and returns the recorded Turn. The job repeats the nested
@@ -712,6 +727,27 @@ class Worker:
                                 lambda: time.sleep(1) or self.resume(window, match))
         self.resume(names[-1:])
 
+    def steer_contended_queue(self):
+        verb = self.rand.choice(["promote", "promote", "remove", "remove", "clear"])
+        Client(self.crowd, "new").steer(verb, self.rand.choice(["{a}plain", "{a}plain", "{c}pool"]), self.rand)
+
+    def steer_own_queue(self):
+        """Waiters of both programs queue up behind a holder, and some are killed. An operator steers them
+        meanwhile."""
+        name, operator = self.new_lock_name(), Client(self.crowd, "new")
+        verbs = self.rand.choices(["promote", "remove", "clear"], [4, 3, 1], k=3)
+
+        def waiter(program, deed):
+            return lambda: time.sleep(0.3) or Client(self.crowd, program).run([name], 0.3, ttl=TTL, wait=8, **deed)
+
+        def steer():
+            for verb in verbs:
+                time.sleep(0.6)
+                operator.steer(verb, name, self.rand)
+        waiters = [waiter(self.rand.choice(["new", *self.crowd.programs]), deed)
+                   for deed in ({}, {}, {}, self.random_disturbance())]
+        self.crowd.together(lambda: self.client.run([name], 1.5, ttl=TTL, wait=8), steer, *waiters)
+
     def query_random_status(self):
         self.client.status(self.rand.choice(["{a}plain", "{b}group", "{b}group"]))
 
@@ -744,12 +780,14 @@ SCENARIOS = {Worker.contend_for_exclusive_lock: (10, None), Worker.contend_for_s
              Worker.stop_shared_holder: (2, "stop"), Worker.retry_old_once_job: (4, None),
              Worker.run_once_jobs_sharing_a_lock: (5, None), Worker.run_with_equal_serials: (1, "serial"),
              Worker.fail_deploy_and_roll_back: (1, None), Worker.pause_several_locks: (1, None),
-             Worker.deploy_with_pause_unless_done: (1, "armed"), Worker.interrupt_deploy: (1, "armed")}
+             Worker.deploy_with_pause_unless_done: (1, "armed"), Worker.interrupt_deploy: (1, "armed"),
+             Worker.steer_contended_queue: (8, "steer"), Worker.steer_own_queue: (2, "steer")}
 # These scenarios are cheap, and last long enough for a fault to hit them midway. Each group has its own workers.
 LONG_SCENARIOS = [{Worker.hold_lock_through_faults: (2, None),
                    Worker.run_with_nested_steps: (1, None), Worker.reenter_while_rival_tries: (1, None)},
                   {Worker.hold_share_through_faults: (3, "shares"), Worker.acquire_uncontended_lock: (1, None)},
-                  {Worker.pass_lock_along_three_clients: (1, None), Worker.run_slow_once_job_twice: (1, None)},
+                  {Worker.pass_lock_along_three_clients: (1, None), Worker.run_slow_once_job_twice: (1, None),
+                   Worker.steer_own_queue: (1, "steer")},
                   {Worker.fail_deploy_and_roll_back: (3, None), Worker.pause_while_client_waits: (2, None),
                    Worker.pause_several_locks: (1, None), Worker.deploy_with_pause_unless_done: (3, "armed"),
                    Worker.interrupt_deploy: (3, "armed")}]

@@ -16,7 +16,7 @@ import signal
 
 from soak_record import (RESULTS_LOST, CONNECT_TIMEOUT, DISCONNECT, DATA_LOSS,
                          EMPTY_RESTART, FAILOVER, FREEZE_SECONDS, GROUP_SIGNALS, KILL_AFTER, SLOT_MIGRATION,
-                         FROZEN_REPLICA, UNREPLICATED,
+                         FROZEN_REPLICA, UNREPLICATED, REMOVED_MESSAGE,
                          NO_REPLICA, OUTAGE, UNRESPONSIVE, STOP_WAIT, IN_RESTART_GRACE, Call, merged)
 
 MAX_STALLED_FRACTION = 0.2  # a call or a second is not judged if the machine stalled for more of it than this
@@ -37,7 +37,8 @@ SIGNAL_SENT_BY = {**dict.fromkeys(SIGKILL_DEEDS, signal.SIGKILL), "term": signal
 EXPECTED_STATUSES = {"run": {0, 3, 75, 79}, "acquire": {0, 75, 79}, "keeper": {0, 75, 79}, "session": {0, 75, 79},
                      "status": {0}, "owned": {0, 1}, "reacquire": {0, 79}, "release": {0, 79}, "break": {0, 79},
                      "stop": {0, 75, 79}, "list": {0}, "forget": {0}, "repair": {0}, "partial repair": {69},
-                     "step": {0, 75, 79}, "pause": {0}, "resume": {0}, "foreign": {0, 75}}
+                     "step": {0, 75, 79}, "pause": {0}, "resume": {0}, "foreign": {0, 75},
+                     "promote": {0, 79}, "remove": {0, 79}, "clear": {0}}
 ORDERING_OPTIONS = {"--latest", "--preempt", "--serial"}
 UNREACHABLE = {OUTAGE, UNRESPONSIVE, DISCONNECT}
 MAY_REPEAT_WARNING = "the next run with --once may run the command again"
@@ -503,7 +504,9 @@ class Judge:
                            for other in self.other_turns(turn, each) if other.began < turn.ended]
                 jobs = [other
                         for other, each in earlier if each == name and self.has_job_option(other, name, {"--once"})]
-                if turn.outcome == "already-done":
+                if REMOVED_MESSAGE in turn.said:
+                    yield [turn], self.may_be_removed(turn) and "removed"
+                elif turn.outcome == "already-done":
                     yield [turn], \
                         any(other.granted is not None and other.status != 3 and other.period[1] >= turn.period[0] and
                             not self.must_forget(name, other, turn) for other in jobs) and "done"
@@ -520,6 +523,11 @@ class Judge:
                     yield [turn], waited and (self.was_in_use(turn, reversed(earlier)) and "in use" or
                                               GRACE_MESSAGE in turn.said and self.may_wait_out_own_lost_grant(turn) and
                                               "paused")
+
+    def may_be_removed(self, turn):
+        return any((call.verb == "clear" or call.verb == "remove" and call.target == turn.note) and
+                   call.began < turn.ended and turn.began < self.may_arrive_until(call)
+                   for name in turn.names for call in self.calls[name])
 
     def may_supersede(self, other, turn, name):
         if turn.serial is not None:
@@ -676,6 +684,42 @@ class Judge:
             return "break or stop"
         return self.stalled_too_long(began, ended, CLAIM_SECONDS / 2, self.request_time(False) + 0.1) and "stall"
 
+    def steered_turns(self, verb):
+        """Yields (call, turn) for each waiter that `vlock queue` has reported as promoted or as removed."""
+        by_note = {turn.note: turn for turn in self.record.turns}
+        return ((call, by_note[call.target]) for call in self.record.calls if call.verb == verb and call.status == 0)
+
+    def find_revived_waiters(self):
+        """Finds removed waiters that ran their command, or that `status` has shown in that queue again."""
+        for call, turn in self.steered_turns("remove"):
+            sightings = [it for it in self.calls[call.name] if it.began > call.ended and turn.note in it.waiters]
+            if turn.granted is not None or turn.program != "new" or sightings:
+                yield [call, turn, *sightings[:1]], turn.program == "new" and \
+                    self.faults_during({FAILOVER, DATA_LOSS}, [call.name], call.began, turn.ended) and "lost data"
+
+    def find_ignored_promotions(self):
+        """Finds promoted waiters that `status` has then shown behind another waiter."""
+        for call, turn in self.steered_turns("promote"):
+            if turn.program != "new":
+                yield [call, turn], None
+            for query in self.calls[call.name]:
+                if query.began > call.ended and turn.note in query.waiters[1:]:
+                    yield [call, turn, query], self.explain_lost_place(call, turn, query)
+
+    def explain_lost_place(self, promotion, turn, query):
+        name = promotion.name
+        if any(call.verb == "promote" and call is not promotion and call.began < query.ended and
+               promotion.began < self.may_arrive_until(call) for call in self.calls[name]):
+            return "a later promotion"
+        if len(turn.names) > 1:
+            return "began again"  # a run with -l takes a new place after it has lost its other lock
+        if self.faults_during({FAILOVER, DATA_LOSS}, [name], promotion.began, query.ended):
+            return "lost data"
+        # A waiter that was skipped, or whose hand-off has lapsed, comes back with its earlier ticket.
+        ahead = query.waiters[:query.waiters.index(turn.note)]
+        began = min([promotion.began, *(other.began for other in self.turns[name] if other.note in ahead)])
+        return self.explain_overtaking(name, began, query.ended)
+
     def may_be_stuck(self):
         """The names of locks with -t none whose release may have failed, or may have been forgotten."""
         for turn in self.record.turns:
@@ -703,7 +747,9 @@ class Judge:
             signals = [SIGNAL_SENT_BY[deed]] if deed in SIGNAL_SENT_BY else []
             if verb == "nested" or entry.status in EXPECTED_STATUSES[verb]:
                 continue
-            if entry.status == 69:
+            if verb in ("promote", "remove", "clear") and entry.status in (64, 76):
+                yield [entry], self.explain_refused_steering(entry)
+            elif entry.status == 69:
                 yield [entry], self.explain_unreachable(entry)
             elif verb in ("pause", "resume"):
                 yield [entry], self.explain_failed_pause_or_resume(entry)
@@ -712,6 +758,12 @@ class Judge:
                 yield [entry], self.stalled_seconds(entry.began, entry.ended) > REPLY_TIMEOUT and "stall"
             elif not any(entry.status in (-n, 128 + n) for n in signals):
                 yield [entry], None
+
+    def explain_refused_steering(self, call):
+        turns = [turn for turn in self.turns[call.name] if turn.began < call.ended]
+        if call.status == 64:
+            return call.verb == "promote" and any(turn.limit > 1 for turn in turns) and "shared"
+        return any(turn.program != "new" and call.target in ("", turn.note) for turn in turns) and "an older waiter"
 
     def explain_failed_pause_or_resume(self, call):
         """Returns why the call may have failed. A resume may be refused only while a run with --during-pause holds the
@@ -775,6 +827,7 @@ RULES = {"overlaps": Judge.find_overlaps, "fences out of order": Judge.find_fenc
          "smaller serials": Judge.find_serials_out_of_order, "older runs": Judge.find_runs_out_of_order,
          "broken pauses": Judge.find_broken_pauses, "revived pauses": Judge.find_pauses_after_resume,
          "failed steps": Judge.find_failed_steps, "passed writers": Judge.find_overtaken_writers,
+         "revived waiters": Judge.find_revived_waiters, "ignored promotions": Judge.find_ignored_promotions,
          "leftovers": Judge.find_leftovers, "failures": Judge.find_unexpected_statuses}
 
 

@@ -37,7 +37,8 @@ IN_RESTART_GRACE = "young"            # the single server has restarted, and is 
 HARMLESS = "harmless"      # the fault must not affect any client
 
 # These messages report no trouble with the store.
-ROUTINE_MESSAGES = re.compile("the command exited but left|superseded|was not run")
+REMOVED_MESSAGE = "removed from the queue"
+ROUTINE_MESSAGES = re.compile(f"the command exited but left|superseded|was not run|{REMOVED_MESSAGE}")
 
 
 def now():
@@ -69,6 +70,7 @@ class Call:
     fence: int = None     # the fencing token of the grant that it acts on
     holders: tuple = ()   # from `vlock status`: the fencing tokens of the holders
     waiters: tuple = ()   # from `vlock status`: the --note of each waiter, in queue order
+    target: str = ""      # for promote and remove: the --note of the waiter
     paused: bool = False  # from `vlock status`: the lock is paused, even if a run with --during-pause holds it
     unread: bool = False  # from `vlock status`: the lock is held, and the output is marked as partial
     names: tuple = ()     # the locks of a pause or a resume; with --match, `name` is empty
