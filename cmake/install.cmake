@@ -24,7 +24,7 @@ function(install_page_links page)
 endfunction()
 install_page_links(vlock-acquire.1 release extend reacquire owned locked)
 install_page_links(vlock-status.1 history list wait)
-install_page_links(vlock-stop.1 pause resume break forget)
+install_page_links(vlock-stop.1 pause resume break queue forget)
 install_page_links(vlock-doctor.1 repair)
 install_page_links(vlock.conf.5 config)
 

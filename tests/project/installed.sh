@@ -73,7 +73,7 @@ for page in man/*; do
     page=${page#man/}
     expect_output "/$page.gz" man -w "${page%.*}"
 done
-for command in pause resume break forget; do expect_output /vlock-stop.1.gz man -w "vlock-$command"; done
+for command in pause resume break queue forget; do expect_output /vlock-stop.1.gz man -w "vlock-$command"; done
 # The function that loads completions has had several names.
 # shellcheck disable=SC2016 # the inner shell expands the variables
 expect_output '-F _vlock vlock' bash -c '. /usr/share/bash-completion/bash_completion

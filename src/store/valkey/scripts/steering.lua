@@ -5,18 +5,17 @@
 --       promoted  'ID TICKET ' for each promotion: the ticket with which the waiter had arrived
 -- Relies on: an acquire that waits to call tell_if_removed() before it changes anything. A waiter
 -- that is merely missing from the queue joins it again.
+
+local REMOVED_BYTES, PROMOTED_BYTES = 8192, 4096 -- how much of the earlier entries a new one keeps
+
 local function steering_of(lock)
   local keys, steering, promoted = lock.keys, {}, nil
 
-  -- Keeps the whole new entry, and `kept_bytes` of the earlier ones.
-  local function prepend(field, entry, kept_bytes)
-    local earlier = call('HGET', keys.fences, field) or ''
-    keys.write(call, 'HSET', field, entry .. string.sub(earlier, 1, kept_bytes))
-    keys.write(call, 'PEXPIRE', keys.kept)
-  end
-
   function steering.note_removed(request_ids, operator)
-    prepend('removed', table.concat(request_ids, ' ') .. ' =' .. operator .. ' ', 8192)
+    local earlier = string.sub(call('HGET', keys.fences, 'removed') or '', 1, REMOVED_BYTES)
+    keys.write(call, 'HSET', 'removed',
+               table.concat(request_ids, ' ') .. ' =' .. operator .. ' ' .. earlier)
+    keys.write(call, 'PEXPIRE', keys.kept)
   end
 
   -- Returns true, and names the operator in the reply, if the caller's acquire was removed.
@@ -35,8 +34,9 @@ local function steering_of(lock)
   end
 
   function steering.note_promoted(request_id, ticket)
-    prepend('promoted', request_id .. ' ' .. digits(steering.arrival(request_id, ticket)) .. ' ',
-            4096)
+    local entry = request_id .. ' ' .. digits(steering.arrival(request_id, ticket)) .. ' '
+    keys.write(call, 'HSET', 'promoted', entry .. string.sub(promoted, 1, PROMOTED_BYTES))
+    keys.write(call, 'PEXPIRE', keys.kept)
   end
 
   return steering
