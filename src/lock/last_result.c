@@ -17,7 +17,8 @@ static const struct shape shape = {
     sizeof(struct last_result),
     {SHAPE_STRING(struct last_result, last.who), SHAPE_STRING(struct last_result, last.by),
      SHAPE_STRING(struct last_result, blocked_by), SHAPE_STRING(struct last_result, once),
-     SHAPE_STRING(struct last_result, superseder), SHAPE_STRING(struct last_result, dead)}};
+     SHAPE_STRING(struct last_result, superseder), SHAPE_STRING(struct last_result, dead),
+     SHAPE_STRING(struct last_result, step.who)}};
 
 static enum run_ending classify_ending(const char *outcome, int status) {
     if (strcmp(outcome, "busy") == 0)
@@ -46,6 +47,27 @@ void last_result_format_end(char text[LAST_RESULT_END_BYTES], const struct run_r
         snprintf(text, LAST_RESULT_END_BYTES, "exit %d", run->status);
     else
         snprintf(text, LAST_RESULT_END_BYTES, "%s, exit %d", run->outcome, run->status);
+}
+
+const struct failed_step *last_result_failed_step(const struct last_result *history) {
+    bool is_run =
+        history->has_run && history->last.fence == history->step.fence && !*history->last.by;
+
+    return history->step.status && !is_run ? &history->step : NULL;
+}
+
+void last_result_format_step(char text[LAST_RESULT_STEP_BYTES], const char *how, int status) {
+    snprintf(text, LAST_RESULT_STEP_BYTES, "%s%sstep exit %d", how, *how ? ", " : "", status);
+}
+
+const char *last_result_end_after_step(const struct last_result *history) {
+    const struct failed_step *step = &history->step;
+
+    if (history->has_run && history->last.fence == step->fence)
+        return "taken away";
+    if (!step->is_over)
+        return "";
+    return history->died && strcmp(history->dead, step->who) == 0 ? "died" : "released";
 }
 
 const char *last_result_author(const struct run_result *run) {
@@ -123,6 +145,18 @@ static void print_last_run(const struct line_printer *t, const struct run_result
     /* If another client ended the run, name the former holder, which may still be running. */
     if (*run->by)
         print_line(t, "taken from", "%s", who);
+}
+
+static void print_failed_step(const struct line_printer *t, const struct last_result *history) {
+    const struct failed_step *step = &history->step;
+    struct token_holder holder = {.host = HOLDER_UNNAMED};
+    char when[HOLDER_WHEN_BYTES], end[LAST_RESULT_STEP_BYTES];
+
+    token_read(step->who, &holder);
+    holder_format_past(when, (int64_t)(step->fence / 1000), t->zone);
+    last_result_format_step(end, last_result_end_after_step(history), step->status);
+    print_line(t, "failed step", "%s, %s, %s%s%s%s", holder.host, when, end,
+               *holder.note ? " (" : "", holder.note, *holder.note ? ")" : "");
 }
 
 static void print_missing_result(const struct line_printer *t, const struct last_result *history,
@@ -218,6 +252,8 @@ void last_result_print(const struct last_result *history, bool held, bool zone,
 
     if (history->has_run)
         print_last_run(&t, &history->last);
+    if (last_result_failed_step(history))
+        print_failed_step(&t, history);
     print_missing_result(&t, history, held);
     holder_format_past(when, history->success_ms, zone);
     if (history->success_ms)

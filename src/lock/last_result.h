@@ -9,7 +9,10 @@
 #include "base/packed.h"
 #include "store/store.h"
 
-enum { LAST_RESULT_END_BYTES = RUN_OUTCOME_BYTES + 24 };
+enum {
+    LAST_RESULT_END_BYTES = RUN_OUTCOME_BYTES + 24,
+    LAST_RESULT_STEP_BYTES = LAST_RESULT_END_BYTES + 24
+};
 
 /* Sets *end from a run's outcome and exit status, and classifies the run as succeeded, failed or
  * not begun. `outcome` is a word from log_outcome(). */
@@ -23,6 +26,17 @@ bool last_result_is_success(const struct run_result *run);
 
 /* Writes how the run has ended: "exit 3", "stopped, exit 124", "taken away". */
 void last_result_format_end(char text[LAST_RESULT_END_BYTES], const struct run_result *run);
+
+/* Returns the failed step of the last holder, or NULL. A `vlock run` has none, because its own
+ * result counts. */
+const struct failed_step *last_result_failed_step(const struct last_result *history);
+
+/* Writes "step exit 2", after `how` the grant has ended, as in "released, step exit 2". `how` may
+ * be empty. */
+void last_result_format_step(char text[LAST_RESULT_STEP_BYTES], const char *how, int status);
+
+/* Returns how the grant with the failed step has ended; empty if it has not. */
+const char *last_result_end_after_step(const struct last_result *history);
 
 /* Returns true if the store knows nothing of any run. */
 bool last_result_is_empty(const struct last_result *history);

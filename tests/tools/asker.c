@@ -97,6 +97,7 @@ static struct request parse_request(char *const words[]) {
     if (text_field(words, "outcome"))
         last_result_set_end(&request.job.result, text_field(words, "outcome"),
                             (int)number_field(words, "status"));
+    request.job.result.is_step = number_field(words, "step");
     while (request.kind < REQ_PEEK && strcmp(VERBS[request.kind], words[2]) != 0)
         request.kind++;
     if (request.kind == REQ_PEEK) {
@@ -127,6 +128,8 @@ static void print_history(void) {
            history.blocked_by, history.held_back_ms, history.superseded_ms, history.superseder);
     printf(",\"due_ms\":%" PRId64 ",\"when\":\"%s\"", history.due_ms, history.once);
     print_serial("greatest", history.has_serial, history.serial);
+    printf(",\"step\":[%d,%" PRIu64 ",\"%s\",%d]", history.step.status, history.step.fence,
+           history.step.who, history.step.is_over);
     if (history.died)
         printf(",\"died\":[\"%s\",%" PRId64 "]", history.dead, history.died_since_ms);
     else
@@ -150,10 +153,11 @@ static void print_events(void) {
     for (unsigned i = 0; i < events.count; i++) {
         const struct event *event = &events.all[i];
 
-        printf("%s[\"%s\",%" PRIu64 ",\"%s\",%d,\"%s\",%" PRIu64 ",\"%s\",%" PRId64 ",%" PRIu64 "]",
+        printf("%s[\"%s\",%" PRIu64 ",\"%s\",%d,\"%s\",%" PRIu64 ",\"%s\",%" PRId64 ",%d,%" PRIu64
+               "]",
                i ? "," : "", event_words[event->kind], event->of.fence, event->of.who,
                event->of.status, event->of.outcome, event->unseen, event->user,
-               event->of.started_ms + event->of.duration_ms, event->dropped);
+               event->of.started_ms + event->of.duration_ms, event->step_status, event->dropped);
     }
     printf("]");
 }

@@ -168,15 +168,17 @@ class LockModel:
 
 class EventsModel:
     """What `vlock history` must show. An event is a list, as asker.c prints it."""
-    KIND, FENCE, WHO, STATUS, OUTCOME, UNSEEN, USER = range(7)
+    KIND, FENCE, WHO, STATUS, OUTCOME, UNSEEN, USER, ENDED, STEP = range(9)
 
     def __init__(self):
         self.reported, self.new, self.unseen = [], [], 0  # the oldest first
         self.deaths = []  # deaths of holders, which a store may delay recording until its next event
         self.may_have_user = set()
+        self.step_statuses = {}  # of the last failed step, by the fence of its grant
 
     def add(self, kind, fence, name, user=OWN_USER, status=-1, outcome=""):
-        self.new.append([kind, fence, name, status, outcome, 0, user, ExpectedTime()])
+        step = self.step_statuses.get(fence, 0) if kind in ("acquire", "died") else 0
+        self.new.append([kind, fence, name, status, outcome, 0, user, ExpectedTime(), step])
 
     def record_death(self, client):
         self.add("died", client.fence, client.name, "")
@@ -189,7 +191,7 @@ class EventsModel:
                 event[self.USER] = OWN_USER
 
     def is_failure(self, event):
-        return event[self.KIND] == "died" or event[self.OUTCOME] and (
+        return event[self.KIND] == "died" or event[self.STEP] or event[self.OUTCOME] and (
             event[self.STATUS], event[self.OUTCOME]) != (0, "done")
 
     def compare(self, peek):
@@ -226,6 +228,7 @@ class HistoryModel:
         self.last_latest_holder = self.greatest_serial_holder = None
         self.expected_fields = {"skips": 0, "skip_ms": 0, "held_back_ms": 0, "superseded_ms": 0, "superseder": ""}
         self.dead, self.due_ms = None, 0
+        self.failed_step = None  # the holder under which a step has failed last
         self.events = EventsModel()
 
     def record_result(self, client, status, outcome, by=""):
@@ -239,6 +242,19 @@ class HistoryModel:
             if (status, outcome) == (0, "done") and "once_ms" in client.options:
                 self.once_successes.append(client)
                 self.due_ms = client.options["ends_ms"] if client.options.get("scheduled") else 0
+
+    def compare_failed_step(self, got, holders, former_clients):
+        """A failed step may be dropped once a later holder has ended, and must be after an exclusive one."""
+        client = self.failed_step
+        if not client or any(one.confirmed and one.limit == 1 and one.fence > client.fence for one in former_clients):
+            return expect("the failed step", got[0], 0)
+        is_open = client in holders and not client.has_result
+        if got[0] or is_open and client.limit == 1:
+            expect("the failed step", got[:2], [self.events.step_statuses[client.fence], client.fence])
+        if got[0] and (is_open or client.limit == 1 and not any(one.limit > 1 for one in holders)):
+            expect("whether the failed step's grant is over", got[3], int(not is_open))
+        if got[0] and is_open:
+            expect("the holder of the failed step", got[2], client.name)
 
     def record_skip(self, holders):
         self.expected_fields.update(skips=self.expected_fields["skips"] + 1, skip_ms=ExpectedTime())
@@ -534,6 +550,7 @@ class Episode:
             expect("since when they hold", [one["since_ms"] for client, one in zip(holders, peek["holders"])
                                             if not client.stopped], [one.since for one in holders if not one.stopped])
             self.history.compare(peek)
+            self.history.compare_failed_step(peek["step"], holders, self.former_clients)
             self.coverage["old failures"] += len(peek["events"]) > EVENTS_KEPT
         for field, pause in ("ttl_ms", self.model.current_pause()), \
                 ("pause_ms", holders and holders[0].underlying_pause):
@@ -804,6 +821,16 @@ class Episode:
         self.model.admit_waiters()
         return True
 
+    def step_end_of_step(self):
+        """A command ends under a holder's lock. That is not the holder's result."""
+        client = self.pick_holder()
+        if not client or client.has_result:
+            return False
+        status = self.rand.choice([0, 1, 255])
+        if status:
+            self.history.failed_step, self.history.events.step_statuses[client.fence] = client, status
+        return self.send(client, "renew", "DONE", ttl_ms=1, step=1, status=status, outcome="done")
+
     def step_forget(self):
         self.history = HistoryModel()
         expect("forget", self.store.ask(OPERATOR_CONNECTION, "forget", token=self.operator.token)["outcome"], "DONE")
@@ -951,13 +978,15 @@ class Episode:
         weights = {"arrive": 26, "confirm": 30, "ask_again": 5, "release": 16, "withdraw": 4, "keep": 4, "break": 2,
                    "former_holder": 2, "same_token": 1, "expiry": 3, "death": 3, "foreign": 5}
         if self.jobs:
-            weights.update(latest=14, stop=4, end_stop=10, hold_for=5, forget=2, recover=6, unused=8, promote=6, remove=3,
+            weights.update(latest=14, stop=4, end_stop=10, hold_for=5, forget=2, recover=6, unused=8, end_of_step=6,
+                           promote=6, remove=3,
                            clear=1)
         if self.jobs == "pauses":
             weights.update(pauser=5, pause=12, pause_after_stop=15, during=25, resume=12, arrive=12, latest=6, expiry=7,
                            stop=9, end_stop=15)
         if self.rarely_fails:
-            weights.update({"break": 0}, stop=0, latest=0, expiry=0, forget=0, confirm=100, release=100)
+            weights.update({"break": 0}, stop=0, latest=0, expiry=0, forget=0, confirm=100, release=100,
+                           end_of_step=1)
         steps = 0
         while steps < STEPS_PER_EPISODE:
             step, = self.rand.choices(list(weights), list(weights.values()))

@@ -225,11 +225,27 @@ static void fill_dead_holder_cells(struct row *row, const struct last_result *hi
     row->red_column = RESULT;
 }
 
+static void fill_failed_step_cells(struct row *row, const struct last_result *history) {
+    const struct failed_step *step = &history->step;
+
+    last_result_format_step(row->cell[RESULT],
+                            row->form == ROW_BRIEF ? "" : last_result_end_after_step(history),
+                            step->status);
+    *row->remark = '\0';
+    row->red_column = RESULT;
+    if (history->has_run && history->last.fence == step->fence)
+        return; /* the other cells are about this holder already */
+    set_host_and_note_from_token(row, step->who);
+    set_age_cell(row, STARTED, (int64_t)(step->fence / 1000));
+    set_cell(row, TOOK, "-");
+}
+
 /* Shows the current holder in HOST and NOTE. If the last run failed on another host, a remark names
  * that host, so that the failure is not attributed to the current holder. */
 static void set_host_and_note_to_current_holder(struct row *row, const struct answer *answer,
                                                 const struct last_result *history) {
-    const char *last = history->died ? history->dead : history->last.who;
+    const struct failed_step *step = last_result_failed_step(history);
+    const char *last = step ? step->who : history->died ? history->dead : history->last.who;
     struct token_holder holder = {.pid = 0}, former = {.pid = 0};
 
     token_read(holder_display_token(answer), &holder);
@@ -237,7 +253,7 @@ static void set_host_and_note_to_current_holder(struct row *row, const struct an
     if (row->red_column != RESULT || !token_read(last, &former) ||
         strcmp(former.host, holder.host) == 0)
         return;
-    if (history->died)
+    if (history->died && !step)
         set_holder_died_remark(row, history);
     else
         set_host_remark(row, "last run", last, false);
@@ -258,6 +274,8 @@ static void fill_runs_row(struct row *row, const struct answer *answer,
     set_age_cell(row, DUE, history.due_ms);
     if (history.died)
         fill_dead_holder_cells(row, &history);
+    if (last_result_failed_step(&history))
+        fill_failed_step_cells(row, &history);
     /* Show the current holder, unless the last result is the stop of that same holder: the row then
      * already has its host and the reason for the stop. */
     if (answer->ttl_ms && !paused && row->form != ROW_PLAIN &&

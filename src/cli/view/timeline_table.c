@@ -38,6 +38,19 @@ struct table_view {
     struct cells block[BLOCK_ROWS];
 };
 
+static void format_result(char text[CELL_BYTES], const struct event *event) {
+    char end[LAST_RESULT_END_BYTES] = "";
+
+    if (*event->of.outcome)
+        last_result_format_end(end, &event->of);
+    else if (event->kind == EVENT_ACQUIRE)
+        stpcpy(end, "released");
+    if (event->step_status)
+        last_result_format_step(text, end, event->step_status);
+    else
+        stpcpy(text, *end ? end : "-");
+}
+
 /* Formats `event` into `cells`. With `is_brief`, the time has no year and no seconds. */
 static void fill_cells(struct cells *cells, const struct event *event, bool is_brief) {
     const struct token_holder actor = timeline_actor(event);
@@ -55,10 +68,7 @@ static void fill_cells(struct cells *cells, const struct event *event, bool is_b
     text_printable(cells->of[NOTE], CELL_BYTES, actor.note);
     if (timeline_has_duration(event))
         duration_format_rounded(cells->of[TOOK], event->of.duration_ms);
-    if (*event->of.outcome)
-        last_result_format_end(cells->of[RESULT], &event->of);
-    else if (event->kind == EVENT_ACQUIRE)
-        stpcpy(cells->of[RESULT], "released");
+    format_result(cells->of[RESULT], event);
     if (event->of.fence)
         text_format_decimal(cells->of[FENCE], event->of.fence);
 }

@@ -46,6 +46,10 @@ bool local_grant_expired_unreleased(const struct record *record);
 /* Returns how many of the current holders have not recorded a result yet. */
 uint64_t local_count_grants_without_result(const struct local_txn *txn);
 
+/* Returns the row with this fence in the table that the transaction has read, even if that share
+ * has expired; or NULL. */
+const struct share *local_find_share_by_fence(const struct local_txn *txn, uint64_t fence);
+
 /* If the holder of the exclusive lock is being stopped, copies its redacted token to `name`.
  * Otherwise sets `name` to "". */
 void local_get_stopped_holder_name(const struct local_txn *txn, char name[TOKEN_MAX_BYTES + 1]);

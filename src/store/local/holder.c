@@ -53,6 +53,15 @@ bool local_grant_expired_unreleased(const struct record *record) {
            !local_grant_has_result(record) && record->job_state.lapsed_fence != record->fence;
 }
 
+const struct share *local_find_share_by_fence(const struct local_txn *txn, uint64_t fence) {
+    const struct shares *group = shares_has_group_marker(&txn->record) ? txn->store->shares : NULL;
+
+    for (unsigned i = 0; group && i < group->count; i++)
+        if (group->rows[i].fence == fence)
+            return &group->rows[i];
+    return NULL;
+}
+
 uint64_t local_count_grants_without_result(const struct local_txn *txn) {
     uint64_t count = 0;
 

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "store/local/jobs.h"
+#include "store/local/steps.h"
 
 struct job_state *local_edit_job_state(struct local_txn *txn) {
     local_write_if_possible(txn);
@@ -144,14 +145,16 @@ void local_result_count_skip(struct local_txn *txn) {
 /* Ignores errors in reading the once file, so that the answer still reports who holds the lock. */
 void local_result_fill_answer(const struct local_txn *txn, struct last_result *out) {
     const struct record *record = &txn->record;
+    uint64_t open =
+        local_count_grants_without_result(txn) + (!txn->held && local_grant_is_unconfirmed(record));
     struct job_state job_state = record->job_state;
     struct once_file once_file;
 
     if (!txn->held && local_grant_expired_unreleased(record))
         job_state_record_death(&job_state, record->token, record->since_ms);
     *out = job_state.history;
-    out->stale = record->grants > job_state.accounted + local_count_grants_without_result(txn) +
-                                      (!txn->held && local_grant_is_unconfirmed(record));
+    out->stale = record->grants > job_state.accounted + open;
+    local_step_read(txn, open, &out->step);
     (void)once_file_read(&txn->store->dir, txn->file->key, &once_file, NULL);
     if (out->success_ms == 0 || (once_file.success.began_ms > out->success_ms &&
                                  once_file.success.began_ms <= clock_wall_ms()))
@@ -186,6 +189,7 @@ enum outcome local_result_forget(struct local_txn *txn) {
     local_get_stopped_holder_name(txn, nothing.last.who);
     nothing.last.fence = *nothing.last.who ? record->fence : 0;
     job_state->history = nothing;
+    local_step_forget(txn);
     job_state->granted = (struct ranked){0};
     account_for_ended_grants(txn);
     /* Rewrite the list of holders of a shared lock. Otherwise its expired holders would stay in the

@@ -330,6 +330,20 @@ static const char *format_result_kind_field(const struct value *value, const str
     return letter ? text : "";
 }
 
+/* Leaves out what does not fit. */
+static void record_failed_step(struct value *value, int status) {
+    char text[WORD_BYTES];
+
+    snprintf(text, sizeof text, "%" PRIu64 ",%d,%" PRIu64, value->grant.fence, status,
+             value_number(value, "grants"));
+    set_field(value, "step", text);
+    set_field(value, "stepped", get_field(value->fields, "who", text));
+    if (strlen(value->fields) + RESERVED_BYTES > FIELDS_BYTES)
+        set_field(value, "stepped", "");
+    if (strlen(value->fields) + RESERVED_BYTES > FIELDS_BYTES)
+        set_field(value, "step", "");
+}
+
 bool value_record_result(struct value *value, const struct job *job, const char *by,
                          int64_t now_ms) {
     const struct run_end *end = &job->result;
@@ -337,7 +351,9 @@ bool value_record_result(struct value *value, const struct job *job, const char 
     char text[WORD_BYTES];
     struct value next;
 
-    if (!end->outcome || value_number(value, "settled"))
+    if (end->is_step && end->status > 0)
+        record_failed_step(value, end->status);
+    if (!end->outcome || end->is_step || value_number(value, "settled"))
         return true;
     set_field(value, "settled", "1");
     if (end->ending == RUN_NOT_BEGUN)
@@ -350,6 +366,10 @@ bool value_record_result(struct value *value, const struct job *job, const char 
     set_field(value, "dead", "");
     value_copy(&next, value);
     set_field(&next, "stale", "");
+    if (value_number(value, "step") != value->grant.fence) {
+        set_field(&next, "step", "");
+        set_field(&next, "stepped", "");
+    }
     snprintf(text, sizeof text, "%" PRIu64 ",%" PRId64 ",%d,%s", value->grant.fence, now_ms,
              end->status, end->outcome);
     if (!set_field(&next, "result", text) ||
@@ -366,9 +386,10 @@ bool value_record_result(struct value *value, const struct job *job, const char 
 }
 
 void value_forget_results(struct value *value, uint64_t skips, int64_t now_ms) {
-    static const char *const fields[] = {"result",  "ran",   "by",     "stale", "success", "once",
-                                         "until",   "dated", "period", "date",  "died",    "dead",
-                                         "planned", "from",  "due",    "when",  "ranas"};
+    static const char *const fields[] = {"result", "ran",   "by",      "stale",  "success",
+                                         "once",   "until", "dated",   "period", "date",
+                                         "died",   "dead",  "planned", "from",   "due",
+                                         "when",   "ranas", "step",    "stepped"};
 
     for (size_t i = 0; i < sizeof fields / sizeof *fields; i++)
         set_field(value, fields[i], "");
@@ -416,6 +437,19 @@ static bool read_result(const struct value *value, struct run_result *out) {
     return true;
 }
 
+/* `is_open`: the last grant is still running, and has no result. */
+static void read_failed_step(const struct value *value, bool is_open, struct failed_step *out) {
+    char text[WORD_BYTES], *at = get_field(value->fields, "step", text);
+    uint64_t fence = strtoull(at, &at, 10), status = strtoull(at + (*at == ','), &at, 10);
+    uint64_t later = value_number(value, "grants") - strtoull(at + (*at == ','), NULL, 10);
+
+    if (!fence || fence > INT64_MAX || status > UINT8_MAX || later > is_open)
+        return;
+    *out =
+        (struct failed_step){.status = (int)status, .is_over = later || !is_open, .fence = fence};
+    read_name(value, "stepped", out->who);
+}
+
 void value_fill_history(const struct value *value, bool runs, struct last_result *out) {
     uint64_t skipped = value_number(value, "skipped");
     bool has_expired = *value->grant.id && !runs && !value_number(value, "settled");
@@ -435,6 +469,7 @@ void value_fill_history(const struct value *value, bool runs, struct last_result
     out->once_until_ms = (int64_t)value_number(value, "until");
     value_read_success(value, &success);
     last_result_copy_once_schedule(out, &success);
+    read_failed_step(value, runs && !value_number(value, "settled"), &out->step);
     out->died = died != 0;
     out->died_since_ms = read_grant_start_ms(value, "began", died);
     read_name(value, has_expired ? "who" : "dead", out->dead);

@@ -15,6 +15,7 @@
  *     started   `began` of the grant of the last result
  *     result    FENCE,ENDED,STATUS,OUTCOME of the last result; `ran` and `by` are its names
  *     ranas     FENCE,LETTER: that result is a claim (c), or else the enum taker of a broken grant
+ *     step      FENCE,STATUS,GRANTS of the last failed step; `stepped` is its holder's name
  *     success   when the last success began
  *     once      the same for a run with --once. With until, dated, period, date: struct success
  *     planned   a copy of `once`; if they differ, due, from and when are about an earlier success

@@ -177,6 +177,20 @@ static void read_history(const char *text, struct last_result *history) {
     history->once_until_ms = number[UNTIL];
 }
 
+/* Parses 'STATUS IS_OVER FENCE WHO'. Ignores a malformed text. */
+static void read_failed_step(const char *text, struct failed_step *step) {
+    enum { STATUS, IS_OVER, FENCE, NUMBERS };
+    long long number[NUMBERS];
+
+    text = read_numbers(text, NUMBERS, number);
+    if (!text || number[STATUS] < 1 || number[STATUS] > UINT8_MAX || number[FENCE] < 1)
+        return;
+    step->status = (int)number[STATUS];
+    step->is_over = number[IS_OVER];
+    step->fence = (uint64_t)number[FENCE];
+    read_name(text, step->who);
+}
+
 /* Reads 'NUMBER NAME'. Returns the number, or 0 for a text of another form. */
 static int64_t read_number_and_name(const char *text, char name[TOKEN_MAX_BYTES + 1]) {
     long long number;
@@ -236,6 +250,8 @@ static void parse_last_result_pair(const redisReply *name, const char *text,
         read_result(text, history);
     } else if (valkey_is_text(name, "history")) {
         read_history(text, history);
+    } else if (valkey_is_text(name, "step")) {
+        read_failed_step(text, &history->step);
     } else if (valkey_is_text(name, "behind")) {
         read_name(text, history->blocked_by);
     } else if (valkey_is_text(name, "outrun")) {

@@ -22,12 +22,23 @@ local function history_of(lock)
     if value and value ~= '' then tell(name, value) end
   end
 
+  -- Tells 'STATUS IS_OVER FENCE WHO': see struct failed_step in store.h.
+  local function tell_failed_step()
+    local grant_count, name, fence, status =
+      string.match(long_strings.read('steps'), '^(%d+) (%S+) (%d+):(%d+)')
+    if not grant_count then return end
+    local later, unfinished = (tonumber(lock.grants) or 0) - grant_count, count_unfinished_holders()
+    if later < 0 or later > unfinished then return end
+    local is_over = unfinished == 0 or later > 0 and not lock.head
+    tell('step', table.concat({status, is_over and 1 or 0, fence, name}, ' '))
+  end
+
   -- Adds the job history to the reply, and also the event log if the request asks for it.
   function history.tell()
     local last_success_ms, skip_count, last_skip_ms, last_once_skip_ms, once_success_ms,
-      until_field, max_serial, has_superseded_job, schedule = unpack(try(
+      until_field, max_serial, has_superseded_job, schedule, has_failed_step = unpack(try(
       'HMGET', keys.fences, 'success', 'skips', 'skipped', 'rested', 'once', 'until', 'serial',
-      'outrun1', 'plan') or {})
+      'outrun1', 'plan', 'steps1') or {})
     -- The last result is outdated if a later holder has ended without recording one.
     local is_result_stale =
       (tonumber(lock.grants) or 0) - (tonumber(lock.settled) or 0) > count_unfinished_holders()
@@ -38,6 +49,7 @@ local function history_of(lock)
       is_result_stale and 1 or 0, last_success_ms or 0, skip_count or 0, last_skip_ms or 0,
       last_once_skip_ms or 0, skip_from_ms == once_success_ms and skip_until_ms or 0}, ' '))
     if schedule then once_of(lock).tell() end
+    if has_failed_step then tell_failed_step() end
     tell_text('result', lock.settled and long_strings.read('result'))
     tell_text('behind', skip_number == skip_count and blocking_holder)
     tell_text('outrun', has_superseded_job and long_strings.read('outrun'))
@@ -61,7 +73,7 @@ local function history_of(lock)
       keys.kept = digits(KEPT + math.min(math.max(left_ms or 0, 0), LONGEST_MS))
       keys.write(try, 'PEXPIRE', keys.kept)
     end
-    for _, field in ipairs({'result', 'behind', 'newest', 'outrun', 'died', 'when'}) do
+    for _, field in ipairs({'result', 'behind', 'newest', 'outrun', 'died', 'when', 'steps'}) do
       long_strings.delete(field)
     end
     events_of(lock).delete_all(count_unfinished_holders())

@@ -5,11 +5,13 @@
 --       success   the job has succeeded
 --       delay=MS  the job counts as started this long after it got the lock
 --       unused    the job has not started, because another of its locks was busy
---       step      this is the end of a step, which only sets or removes the field `failed`
+--       step      this is the end of a step, which only changes `steps` and `failed`
 -- Writes an event (events.lua), the counter `settled` (state.lua), and in the fence hash:
 --       result   a long string (names.lua), 'FENCE ENDED STATUS OUTCOME WHO BY'. WHO is the name of
 --                the holder, and BY the name of the client that has broken or stopped its lock
 --       success  the start time of the last successful job
+--       steps    a long string, 'GRANTS WHO FENCE:STATUS ...': the last failed step of each grant,
+--                the newest first. GRANTS is the lock's count, and WHO the holder, at the newest
 --       failed   the fence of a grant with --pause-unless-done whose last step has failed
 -- Relies on: being called before the lock is released. Mutual exclusion does not depend on these
 -- fields, so the script continues if they cannot be written.
@@ -62,10 +64,25 @@ local function results_of(lock, group)
     return true
   end
 
+  -- The list keeps the entries of other holders only while the lock is shared.
+  local function note_failed_step(status)
+    local MOST_ENTRIES = 50
+    local long_strings, fence = texts_of(keys), lock.share and lock.share.fence or lock.last
+    if not (lock.share or lock.is_fenced(token)) or not (fence and lock.grants) then return end
+    local list = {lock.grants, name_from_token(token), fence .. ':' .. status}
+    local earlier = lock.share and string.match(long_strings.read('steps'), '^%d+ %S+( .*)') or ''
+    for entry, its_fence in string.gmatch(earlier, ' ((%d+):%d+)') do
+      if its_fence ~= fence and #list < MOST_ENTRIES + 2 then list[#list + 1] = entry end
+    end
+    long_strings.write('steps', table.concat(list, ' '))
+  end
+
   -- Records the result that this client has sent, and sets BIT_UNRECORDED in the reply on failure.
   -- If the job has never started (the argument `unused`), keeps the previous result instead.
   function results.note_own()
     if terms.step then
+      local status = string.match(terms.result, '^[1-9]%d*')
+      if status then note_failed_step(status) end
       if terms.success then return keys.write(try, 'HDEL', 'failed') end
       return lock.armed and keys.write(try, 'HSET', 'failed', lock.last)
     end
