@@ -12,7 +12,7 @@
 #include "base/text.h"
 #include "base/timers.h"
 #include "store/valkey/route/route.h"
-#include "store/valkey/rules/policy.h"
+#include "store/valkey/rules/step.h"
 
 enum {
     SUFFIX_BYTES = 96,
@@ -173,8 +173,9 @@ void valkey_lock_init(struct valkey *v, struct valkey_lock *lock, const char *ke
                       struct inflight *inflight, struct deferred_reply *deferred);
 void valkey_lock_release(struct valkey_lock *lock);
 
-/* Set `request` with its `policy`, and `group`. */
+/* Set `request` with its `policy`, `policy` alone, and `group`. */
 void valkey_set_request(struct valkey_lock *lock, const struct request *request);
+void valkey_set_policy(struct valkey_lock *lock, unsigned row);
 void valkey_set_group(struct valkey_lock *lock, const struct group *group);
 
 /* Ends the lock's listening, and cancels its timer. */
@@ -325,37 +326,15 @@ void valkey_reclaim_extend_deadline(struct valkey_lock *lock, int64_t ttl_ms);
 /* Returns the time left of our lease, for restoring our grant on a server that has lost it. */
 int64_t valkey_own_lease_left_ms(const struct valkey_lock *lock);
 
-/* Which script an answer is from. During a slot migration a request counts as ANSWERED_OTHER,
- * because the keys that would show a loss may be on another node. */
-enum answered { ANSWERED_REQUEST, ANSWERED_RECLAIM, ANSWERED_OTHER };
+/* Call it with each answer that counts. Records a YES in lock->own, and returns what the answer
+ * says about a loss of data. If the caller is to be told of the restart grace period instead of
+ * being retried until it ends, sets answer->grace. */
+struct step_loss valkey_reclaim_on_answer(struct valkey_lock *lock, int64_t deadline_ms,
+                                          enum verdict verdict, struct answer *answer,
+                                          const struct reply_extras *extras);
 
-enum reclaim_step {
-    RECLAIM_NOTHING,   /* the answer stands */
-    RECLAIM_ASK_AGAIN, /* a holder's peek has become a renewal: send it */
-    RECLAIM_ASK_WHY,   /* likewise, but the loss is final: the renewal only learns its cause */
-    RECLAIM_SEND,      /* send scripts/reclaim.lua */
-    RECLAIM_DONE       /* the grant is back: send the request again */
-};
-
-/* Call it with each answer. Returns what must be done before the request can be answered. */
-enum reclaim_step valkey_reclaim_next_step(struct valkey_lock *lock, enum answered answered,
-                                           enum verdict verdict, const struct answer *answer,
-                                           const struct reply_extras *extras);
-
-/* Turns a renewal from RECLAIM_ASK_AGAIN back into a peek. Returns false for any other request. */
-bool valkey_revert_to_peek(struct valkey_lock *lock);
-
-/* Returns true if the request must be retried later, because the server has just restarted and a
- * holder may still restore (reclaim) the grant that the server lost. If the caller will wait in the
- * queue, or has no token and the grace period is long, sets answer->grace and returns false
- * instead. */
-bool valkey_must_wait_for_holder_to_reclaim(const struct valkey_lock *lock, int64_t deadline_ms,
-                                            enum verdict verdict, struct answer *answer,
-                                            const struct reply_extras *extras);
-
-/* Returns true if the server has refused a token because it has no record of any grant, as after a
- * flush, and the holder with that token may be about to reclaim the lock. */
-bool valkey_may_follow_flush(const struct valkey_lock *lock, enum verdict verdict,
-                             const struct answer *answer, const struct reply_extras *extras);
+/* Call them before scripts/reclaim.lua is sent, and after it has succeeded. */
+void valkey_reclaim_begin(struct valkey_lock *lock);
+void valkey_reclaim_report(const struct valkey_lock *lock);
 
 #endif

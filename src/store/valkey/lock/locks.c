@@ -28,6 +28,10 @@ void valkey_set_request(struct valkey_lock *lock, const struct request *request)
     lock->policy = policy_of(request);
 }
 
+void valkey_set_policy(struct valkey_lock *lock, unsigned row) {
+    lock->policy = &policies[row];
+}
+
 void valkey_set_group(struct valkey_lock *lock, const struct group *group) {
     lock->group = *group;
 }

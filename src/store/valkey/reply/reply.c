@@ -29,7 +29,7 @@ static bool has_types(const redisReply *reply, unsigned at, const char *types) {
 }
 
 /* Reads the elements that every script returns. Returns false if they are malformed. */
-static bool read_answer(const struct request *request, const redisReply *reply,
+static bool read_answer(const struct reply_context *sent, const redisReply *reply,
                         enum verdict *verdict, struct answer *out) {
     long long said, bits;
 
@@ -37,12 +37,12 @@ static bool read_answer(const struct request *request, const redisReply *reply,
         return false;
     said = element_at(reply, AT_VERDICT)->integer;
     bits = element_at(reply, AT_BITS)->integer;
-    if (said < 0 || said >= (request->kind == REQ_ACQUIRE ? VERDICTS : SUCCEEDED) ||
+    if (said < 0 || said >= (sent->policy->acquires ? VERDICTS : SUCCEEDED) ||
         element_at(reply, AT_LEFT)->integer < -2 ||
         element_at(reply, AT_VALUE)->len > TOKEN_MAX_BYTES)
         return false;
     *verdict = (enum verdict)said;
-    if (store_only_reads(request->kind) && !request->token && *verdict != YES)
+    if (sent->policy->only_reads && !sent->request->token && *verdict != YES)
         return false;
     *out = (struct answer){.asked_ms = out->asked_ms,
                            .queue.place = -1,
@@ -182,54 +182,33 @@ static void fill_peek_defaults(const struct request *request, const struct answe
 }
 
 /* Parses the elements that are specific to this kind of request. */
-static bool read_request_elements(const struct request *request, const redisReply *reply,
+static bool read_request_elements(const struct reply_context *sent, const redisReply *reply,
                                   size_t count, struct answer *out, struct reply_extras *extras) {
-    if (request->kind == REQ_ACQUIRE) /* a confirmation adds nothing */
+    const struct request *request = sent->request;
+    enum lua script = sent->policy->script;
+
+    if (script == LUA_ACQUIRE) /* a confirmation adds nothing */
         return count == AT_BITS || read_queue_position(reply, count, out, extras);
-    if (request->kind == REQ_CALL) {
+    if (script == LUA_MEMBER) {
         *request->call.reply = '\0';
         return read_queue_position(reply, count, out, extras);
     }
-    if (request->kind == REQ_LIST)
+    if (script == LUA_LIST)
         return read_listing_batch(request->listing, reply, count);
-    if (request->kind != REQ_PEEK)
+    if (script != LUA_PEEK)
         return true;
     fill_peek_defaults(request, out);
     return !request->peek.waiters || read_waiters(request, reply, count, out);
 }
 
-/* Returns true if the verdict says that we hold the lock, so that a valid reply must name our
- * token. */
-static bool must_name_our_token(const struct request *request, enum verdict verdict) {
-    switch (request->kind) {
-    case REQ_ACQUIRE:
-    case REQ_EXTEND:
-    case REQ_RESET:
-    case REQ_RENEW:
-    case REQ_RECOVER:
-        return verdict == YES;
-    case REQ_WITHDRAW:
-    case REQ_RELEASE:
-    case REQ_BREAK:
-    case REQ_STOP:
-    case REQ_FORGET:
-    case REQ_STEER:
-    case REQ_CALL:
-    case REQ_PEEK:
-    case REQ_LIST:
-        break;
-    }
-    return false;
-}
-
 bool valkey_read_reply(const struct reply_context *sent, const redisReply *reply,
                        enum verdict *verdict, struct answer *out, struct reply_extras *extras) {
     const struct request *request = sent->request;
-    bool pauses = request->kind == REQ_RESET && request->job.pause && sent->may_pause;
+    bool pauses = sent->policy->pauses && sent->may_pause;
     bool has_facts;
 
     out->asked_ms = sent->asked_ms;
-    if (!read_answer(request, reply, verdict, out))
+    if (!read_answer(sent, reply, verdict, out))
         return false;
     save_whole_lock_state(out, element_at(reply, AT_BITS)->integer, extras);
     has_facts = element_at(reply, AT_BITS)->integer & BIT_FACTS;
@@ -237,16 +216,19 @@ bool valkey_read_reply(const struct reply_context *sent, const redisReply *reply
      * key. */
     if (*verdict == NO && !out->loss_reason && !out->ttl_ms && !out->fence && sent->keys > 1)
         out->loss_reason = LOSS_REASON_FORGOTTEN;
-    out->doubt = request->kind == REQ_PEEK && sent->fewer_keys ? DOUBT_PARTIAL : DOUBT_NONE;
-    out->result.presumed = request->kind == REQ_RELEASE && *verdict == NO;
+    out->doubt = sent->policy->script == LUA_PEEK && sent->fewer_keys ? DOUBT_PARTIAL : DOUBT_NONE;
+    out->result.presumed = sent->policy->releases && *verdict == NO;
     if (out->loss_reason == LOSS_REASON_STOPPED) /* a fact names who stopped it, if that is known */
         *out->holder = '\0';
-    if (!read_request_elements(request, reply, reply->elements - has_facts, out, extras) ||
+    if (!read_request_elements(sent, reply, reply->elements - has_facts, out, extras) ||
         (has_facts &&
          !valkey_parse_reply_name_value_pairs(request, reply->element[reply->elements - 1], out,
                                               extras)))
         return false;
     out->reclaim.lowest_fence = *extras->boot.run ? extras->fence + 1 : 0;
-    return !must_name_our_token(request, *verdict) || (pauses && store_is_pause(out->holder)) ||
+    if (!sent->policy->sets_lease || *verdict != YES)
+        return true;
+    /* We hold the lock, so a valid reply names our token. */
+    return (pauses && store_is_pause(out->holder)) ||
            strcmp(out->holder, pauses ? request->job.pause : request->token) == 0;
 }

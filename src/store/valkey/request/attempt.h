@@ -25,9 +25,14 @@ void valkey_on_replicas_fact(const struct valkey_lock *lock, const char *info);
 /* Returns true if the request may be sent to its node now. */
 bool valkey_identity_allows_request(const struct valkey_lock *lock);
 
-/* Returns true if the reply to the request must be discarded because it comes from a wrong server.
- * `yes`: the reply's verdict is YES. */
-bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes);
+/* ---- view.c ---- */
+
+/* Call step_believes() and step_next() for the lock's request and its node. */
+bool valkey_believes_reply(const struct valkey_lock *lock, bool yes);
+enum step valkey_next_step(const struct valkey_lock *lock, struct step_result result);
+
+/* Returns `is_provisional` of struct step_progress. */
+bool valkey_is_provisional(const struct valkey_lock *lock);
 
 /* ---- deadlines.c ---- */
 
@@ -113,15 +118,21 @@ enum attempt_end valkey_handle_connect_error(struct valkey_lock *lock, const str
 
 /* Ends an attempt that reached an unusable server, after its acquire was undone there or if there
  * was nothing to undo. If `surely` is false, the acquire may still be in effect. */
-bool valkey_on_undo_done(struct valkey_lock *lock, bool surely, struct store_event *out);
+bool valkey_leave_server(struct valkey_lock *lock, bool surely, struct store_event *out);
+
+/* ---- errors.c ---- */
+
+/* Returns what an error reply means, and sets out->why. Logs it (-vv) without the token. */
+enum attempt_end valkey_on_script_error(struct valkey_lock *lock, char *error,
+                                        struct store_event *out);
+
+/* Records that the node owns the lock's slot, unless the script followed ASK or declared no key. */
+void valkey_record_slot_owner(const struct valkey_lock *lock);
 
 /* ---- barrier.c ---- */
 
-/* Call it when a script has succeeded with out->answer, if valkey_waits_for_replicas(). Defers that
- * answer until the write counts. `claims` is true for an acquire without expiry, which has so far
- * got the lock only with a TTL. A second script removes that TTL after the acknowledgement, so that
- * a lock which is never acknowledged expires. Returns true if the request has ended. */
-bool valkey_barrier_defer_answer(struct valkey_lock *lock, bool claims, struct store_event *out);
+/* Carries out STEP_AWAIT_REPLICAS: defers out->answer until the write counts. */
+bool valkey_barrier_defer_answer(struct valkey_lock *lock, struct store_event *out);
 
 /* Carries out the next step for a deferred answer. Returns true if the request has ended. */
 bool valkey_barrier_next_step(struct valkey_lock *lock, struct store_event *out);

@@ -1,11 +1,8 @@
 /* identity.c - decides which requests may go to a server that has not passed the identity check
- * (route/identity.c), and which of its replies count.
+ * (route/identity.c). step_believes() decides which of its replies count.
  *
- * A wrong server's answer is discarded, and its grant is undone. Only a request that is easy to
- * undo is sent before the check has finished. A YES to a request with the holder's token needs no
- * check, because no other server knows the token, unless the holder has reclaimed its lock there
- * (lock/reclaim.c).
- */
+ * A wrong server's grant is undone, so only a request that is easy to undo is sent before the check
+ * has finished. */
 #include "store/valkey/request/attempt.h"
 
 /* Returns true if a waiter may send its acquire to a server that is probably the primary, but not
@@ -43,25 +40,4 @@ bool valkey_identity_allows_request(const struct valkey_lock *lock) {
     if (lock->policy->only_reads)
         return true;
     return is_easy_to_undo(lock) && !node->doubted_ms;
-}
-
-bool valkey_identity_rejects_reply(const struct valkey_lock *lock, bool yes) {
-    const struct valkey *v = valkey_of(lock);
-
-    if (!node_is_wrong_server(lock->to.node))
-        return false;
-    if (lock->policy->withdraws)
-        return !v->route.sentinel; /* in a cluster, another node may have the acquire */
-    if (!lock->policy->needs_token)
-        return true; /* any server could have given this answer */
-    /* This unverified server knows the token only because we have reclaimed the lock there, so its
-     * YES must not extend the lease. */
-    if (yes && lock->own.is_unproven)
-        return lock->inflight->purpose != PURPOSE_RECLAIM && !lock->policy->releases;
-    if (yes)
-        return false; /* only the holder's own server knows the token */
-    /* The Sentinels cannot verify a restarted primary at once. If that primary has lost the lock,
-     * the holder must not keep running until they can. So a client that was served before accepts
-     * the NO. */
-    return !(v->route.sentinel && v->route.served);
 }

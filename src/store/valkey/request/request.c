@@ -57,7 +57,7 @@ static bool can_use_confirm_script(const struct valkey_lock *lock) {
         (request->ttl_ms == TTL_NONE && valkey_waits_for_replicas(lock)) ||
         !valkey_wait_got_handoff(lock))
         return false;
-    valkey_write_request_named_args(request, &terms);
+    valkey_write_request_named_args(lock, &terms);
     return !terms.count;
 }
 

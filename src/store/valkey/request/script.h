@@ -11,8 +11,6 @@
  * table of shares. */
 enum { GROUP_VARIANT_MIN_KEYS = 4 };
 
-enum { RECLAIM = LUA_RECLAIM };
-
 /* ---- script.c ---- */
 
 /* Returns the name of the request's current script, for messages. */
@@ -30,9 +28,10 @@ bool valkey_needs_group_variant(const struct valkey_lock *lock, enum verdict ver
 /* Sends the script for lock->inflight->purpose. */
 void valkey_send_script(struct valkey_lock *lock);
 
-/* If `error` means that the server does not have the script, or does not know its first line, sends
- * the script in another form and returns true. Returns false for any other error. */
-bool valkey_resend_script(struct valkey_lock *lock, const char *error);
+/* The first function returns true if `error` means that the server lacks the script, its first line
+ * or its database. The second then sends the script in another form. */
+bool valkey_can_resend_script(const struct valkey_lock *lock, const char *error);
+void valkey_resend_script(struct valkey_lock *lock, const char *error);
 
 /* ---- stages.c ---- */
 
@@ -82,11 +81,11 @@ struct terms {
     char text[4 * TOKEN_MAX_BYTES + MAX_TERMS * 48];
 };
 
-/* Sets the NAME=VALUE arguments that follow from `request` alone. */
-void valkey_write_request_named_args(const struct request *request, struct terms *terms);
+/* Sets the NAME=VALUE arguments that follow from the request alone. */
+void valkey_write_request_named_args(const struct valkey_lock *lock, struct terms *terms);
 
 /* Sets all NAME=VALUE arguments of a script, including those from the lock's state. */
-void valkey_write_script_named_args(const struct valkey_lock *lock, unsigned script,
+void valkey_write_script_named_args(const struct valkey_lock *lock, enum lua script,
                                     struct terms *terms);
 
 #endif

@@ -112,43 +112,44 @@ static void add_steering_args(struct terms *terms, const struct steer *steer) {
         add_number(terms, "arrived", (uint64_t)steer->arrived_ms);
 }
 
-void valkey_write_request_named_args(const struct request *request, struct terms *terms) {
-    enum request_kind kind = request->kind;
+void valkey_write_request_named_args(const struct valkey_lock *lock, struct terms *terms) {
+    const struct request *request = &lock->request;
+    enum lua script = lock->policy->script;
 
     terms->count = 0;
     terms->used = 0;
-    add_flag_if(terms, "run", request->identifies && kind != REQ_LIST);
-    add_flag_if(terms, "skip", kind == REQ_WITHDRAW && request->job.skips);
+    add_flag_if(terms, "run", request->identifies && script != LUA_LIST);
+    add_flag_if(terms, "skip", script == LUA_WITHDRAW && request->job.skips);
     add_flag_if(terms, "ends",
-                (kind == REQ_RELEASE || request->job.pause) && request->job.ends_stop);
-    add_flag_if(terms, "history", kind == REQ_PEEK && request->peek.history);
-    if (kind == REQ_PEEK && request->peek.events)
+                (script == LUA_RELEASE || request->job.pause) && request->job.ends_stop);
+    add_flag_if(terms, "history", script == LUA_PEEK && request->peek.history);
+    if (script == LUA_PEEK && request->peek.events)
         add_named_arg(terms, "events", "", request->peek.events->only_if_failed ? "failed" : "all");
-    if (kind == REQ_ACQUIRE)
+    if (script == LUA_ACQUIRE)
         add_acquire_named_args(terms, request);
-    if (kind == REQ_RELEASE || kind == REQ_RESET || kind == REQ_RENEW)
+    if (script == LUA_RELEASE || script == LUA_RESET || script == LUA_RENEW)
         add_result(terms, &request->job);
-    if (kind == REQ_RESET && request->job.pause)
+    if (lock->policy->pauses)
         add_named_arg(terms, "pause", "", request->job.pause);
-    if ((kind == REQ_BREAK || kind == REQ_STOP) && request->revocation.by)
+    if ((script == LUA_BREAK || script == LUA_STOP) && request->revocation.by)
         add_named_arg(terms, "by", "", request->revocation.by);
     if (request->steer)
         add_steering_args(terms, request->steer);
     if (request->revocation.grace_ends_ms)
         add_number(terms, "grace", (uint64_t)request->revocation.grace_ends_ms);
     add_flag_if(terms, "spares", request->revocation.grace_ends_ms && !request->token);
-    if (kind == REQ_PEEK && request->peek.holders)
+    if (script == LUA_PEEK && request->peek.holders)
         add_number(terms, "holders", request->peek.holders_room);
 }
 
-static void add_event_log_args(struct terms *terms, const struct request *request) {
+static void add_event_log_args(struct terms *terms, const struct valkey_lock *lock) {
     char user[EVENT_USER_BYTES + 1], word[16], author[EVENT_AUTHOR_BYTES];
     const char *token;
-    enum event_kind deed = event_kind_of_admin_request(request, &token);
+    enum event_kind deed = event_kind_of_admin_request(&lock->request, &token);
 
     /* An ordinary acquire writes events only about other holders, so do not delay the command to
      * look up our user name. */
-    if (request->kind == REQ_ACQUIRE && deed == EVENT_KINDS && !user_name_was_read()) {
+    if (lock->policy->acquires && deed == EVENT_KINDS && !user_name_was_read()) {
         add_named_arg(terms, "user", "", "-");
         return;
     }
@@ -201,20 +202,21 @@ static bool has_unused_exclusive_grant(const struct valkey_lock *lock) {
     return lock->inflight->unacked_fence && lock->request.limit <= 1;
 }
 
-void valkey_write_script_named_args(const struct valkey_lock *lock, unsigned script,
+void valkey_write_script_named_args(const struct valkey_lock *lock, enum lua script,
                                     struct terms *terms) {
     const struct own_grant *own = &lock->own;
     const struct underlying_pause *under = lock->request.job.during;
+    bool is_own_script = script == lock->policy->script;
     char text[3 * TEXT_DECIMAL_BYTES];
 
     terms->count = 0;
     terms->used = 0;
-    if (script == lock->request.kind)
-        valkey_write_request_named_args(&lock->request, terms);
-    if (script == lock->request.kind && lock->base.store->writes_events &&
-        (!store_only_reads(lock->request.kind) || lock->request.peek.events))
-        add_event_log_args(terms, &lock->request);
-    if (script == RECLAIM) {
+    if (is_own_script)
+        valkey_write_request_named_args(lock, terms);
+    if (is_own_script && lock->base.store->writes_events &&
+        (!lock->policy->only_reads || lock->request.peek.events))
+        add_event_log_args(terms, lock);
+    if (script == LUA_RECLAIM) {
         snprintf(text, sizeof text, "%llu %u %u", (unsigned long long)own->fence,
                  own->limit == LIMIT_NONE ? 0 : own->limit, own->slot);
         add_named_arg(terms, "had", "", text);
@@ -227,19 +229,18 @@ void valkey_write_script_named_args(const struct valkey_lock *lock, unsigned scr
             add_pause(terms, "unless", own->unless->ms, own->unless->token);
         add_flag_if(terms, "spent",
                     own->may_be_released ||
-                        (lock->request.kind == REQ_RELEASE && lock->inflight->retry.again));
+                        (lock->policy->releases && lock->inflight->retry.again));
     }
-    if (script == lock->request.kind && lock->inflight->keys == 1 &&
-        lock->inflight->stages.armed_ms)
+    if (is_own_script && lock->inflight->keys == 1 && lock->inflight->stages.armed_ms)
         add_number(terms, "beyond", (uint64_t)lock->inflight->stages.armed_ms);
-    if (script == lock->request.kind && valkey_sends_remembered_pause(lock))
+    if (is_own_script && valkey_sends_remembered_pause(lock))
         add_remembered_pause_arg(terms, lock);
-    if (script == REQ_RESET && lock->request.job.pause && own->unless && own->fence)
+    if (script == LUA_RESET && lock->policy->pauses && own->unless && own->fence)
         add_own_failure_pause_arg(terms, own);
-    if (script == REQ_ACQUIRE && lock->wait.shares && lock->wait.run_on != lock->to.node->on.number)
+    if (script == LUA_ACQUIRE && lock->wait.shares && lock->wait.run_on != lock->to.node->on.number)
         add_number(terms, "saw", lock->wait.shares);
-    if ((script == lock->request.kind || script == RECLAIM) && valkey_needs_restart_info(lock))
+    if ((is_own_script || script == LUA_RECLAIM) && valkey_needs_restart_info(lock))
         add_restart_grace_args(terms, lock);
-    if (script == REQ_ACQUIRE && has_unused_exclusive_grant(lock))
+    if (script == LUA_ACQUIRE && has_unused_exclusive_grant(lock))
         add_number(terms, "unacked", lock->inflight->unacked_fence);
 }

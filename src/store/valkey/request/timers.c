@@ -76,7 +76,7 @@ static bool on_reply_timeout(struct valkey_lock *lock, struct store_event *out) 
         return false;
     }
     if (lock->inflight->purpose == PURPOSE_UNDO)
-        return valkey_on_undo_done(lock, false, out);
+        return valkey_leave_server(lock, false, out);
     explain_reply_timeout(lock, &out->why);
     return valkey_end_attempt_with(lock, ATTEMPT_TIMED_OUT, route_has_alternative(&lock->to), out);
 }
@@ -87,7 +87,7 @@ bool valkey_on_request_timer(struct valkey_lock *lock, struct store_event *out) 
         return false;
     case QUEUED:
         if (wire_is_open(lock->to.node->wire) && node_is_wrong_server(lock->to.node))
-            return valkey_on_undo_done(lock, true, out);
+            return valkey_leave_server(lock, true, out);
         return on_connect_timeout(lock, out);
     case SENT:
         return lock->deferred->awaits_query ? valkey_barrier_next_step(lock, out)
