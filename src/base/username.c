@@ -38,14 +38,10 @@ static bool match_passwd_uid(void *arg, const char *line) {
  * would make such a run 2 % slower. */
 static struct user cached = {.uid = (uid_t)-1};
 
-bool user_name_was_read(void) {
-    return cached.uid == geteuid();
-}
-
 bool user_name(char *text, size_t size) {
     const uid_t uid = geteuid();
 
-    if (!*cached.name || cached.uid != uid) {
+    if (cached.uid != uid) {
         cached = (struct user){.uid = uid};
         file_read_lines(AT_FDCWD, "/etc/passwd", match_passwd_uid, &cached);
     }

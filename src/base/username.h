@@ -17,9 +17,6 @@ enum { USERNAME_BYTES = 64 };
  * build cannot load NSS modules. */
 bool user_name(char *text, size_t size);
 
-/* Returns true if user_name() has already looked up the effective user in /etc/passwd. */
-bool user_name_was_read(void);
-
 /* Returns true if /etc/passwd has a user of this name. */
 bool user_exists(const char *name);
 

@@ -13,13 +13,15 @@
 #include <stdint.h>
 
 #include "base/packed.h"
+#include "lock/note.h"
 #include "lock/token.h"
 #include "store/store.h"
 
 #define HOLDER_UNNAMED "a vlock with --token"
 #define HOLDER_EXPIRES ", expires in "
 
-enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 96, HOLDER_BYTES = 768 };
+enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 96, HOLDER_BYTES = 832 };
+enum { HOLDER_NOTE_BYTES = NOTE_WITH_USER_BYTES + sizeof " ()" };
 
 /* Writes the holder phrase, the same in every message, into `text` (`size` bytes):
  *     held by HOST pid PID for SPAN (NOTE), EXPIRY
@@ -31,6 +33,7 @@ enum { HOLDER_WHO_BYTES = 320, HOLDER_WHEN_BYTES = 96, HOLDER_BYTES = 768 };
  *     all 3 slots are taken, by HOST pid PID for SPAN (NOTE) and 2 more, EXPIRY
  *     held by 4 that share it: HOST pid PID for SPAN (NOTE) and 3 more, EXPIRY
  *     held by HOST pid PID (NOTE) (being stopped), EXPIRY
+ * NOTE begins with the user, if the store knows the user: see note_with_user().
  * EXPIRY is "expires in 59s unless renewed": "59s left" would read as the time that the job needs.
  * A lock that is free or reserved, and a key that holds no lock, have sentences of their own. */
 void holder_describe(char *text, size_t size, const struct answer *answer);
@@ -87,6 +90,15 @@ void holder_describe_loss(char *text, size_t size, const struct answer *answer, 
 /* Writes the process that `token` names, as in "web1 pid 7", or else the shortened token. `fenced`:
  * the token belongs to a vlock. */
 void holder_format_process(char text[HOLDER_WHO_BYTES], const char *token, bool fenced);
+
+/* Both describe the client with this token: as "USER: NOTE", and as " (USER: NOTE)". They leave out
+ * what is not known, and return `text`. */
+const char *holder_user_and_note(char text[NOTE_WITH_USER_BYTES], const char *token,
+                                 const char *user);
+const char *holder_format_note(char text[HOLDER_NOTE_BYTES], const char *token, const char *user);
+
+/* Returns when `waiter` began to wait, in ms of the wall clock. */
+int64_t holder_waiting_since_ms(const struct waiter *waiter);
 
 /* Writes the process identified by `name` ("Names" in store.h), as in "web1 pid 7 (NOTE)". */
 void holder_format_name(char *text, size_t size, const char *name);

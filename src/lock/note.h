@@ -11,6 +11,9 @@
 
 #include "lock/token.h"
 
+/* The note of `vlock pause` while it waits for the lock. This is a stored format. */
+#define NOTE_OF_WAITING_PAUSE "vlock pause"
+
 /* A warning. %s is the option that names a token. */
 #define NOTE_NEEDS_TOKEN                                                                           \
     "--note has no effect with %s, because a note is a part of the token that vlock makes: leave " \
@@ -26,6 +29,11 @@ void note_make_default(char note[NOTE_MAX_BYTES + 1], const char *program, long 
 
 /* Returns true if the note has one of the forms that note_make_default() writes. */
 bool note_looks_default(const char *note);
+
+/* Writes the note for people, with the user before it: "alice: testing a branch". A default note
+ * begins with the user already. Each of the two may be empty. Returns `text`. */
+enum { NOTE_WITH_USER_BYTES = USERNAME_BYTES + 2 + NOTE_MAX_BYTES };
+const char *note_with_user(char text[NOTE_WITH_USER_BYTES], const char *user, const char *note);
 
 /* Adds "--hold-for DUR" to the note. If there is no room, this replaces the note's end. */
 void note_add_hold_for(char note[NOTE_MAX_BYTES + 1], int64_t hold_for_ms);

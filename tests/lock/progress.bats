@@ -67,7 +67,7 @@ hold() { # for another process than this shell, whose own runs would get further
     give_back
     ends 0 "${WAITER[A]}"
     says_lines err.A \
-        "vlock: $K: waiting, 2nd of 2: held by $(uname -n) pid $HOLDER_PID for [0-9.]+m?s \(why\), expires in (59m[0-9]+s|1h) unless renewed" \
+        "vlock: $K: waiting, 2nd of 2: held by $(uname -n) pid $HOLDER_PID for [0-9.]+m?s \($(id -un): why\), expires in (59m[0-9]+s|1h) unless renewed" \
         "vlock: $K: taken after ([0-9.]+m)?[0-9.]+s"
     [ ! -s err.quiet ]
 }
@@ -108,7 +108,7 @@ hold() { # for another process than this shell, whose own runs would get further
         # shellcheck disable=SC2086 # words
         gives_in_time 75 $command "$K" "${words[@]}"
         [[ $stderr == *"$K: waiting"*$'\n'* ]]
-        [[ ${stderr##*$'\n'} == *"held by $(uname -n) pid $HOLDER_PID "*'(why), '*'unless renewed: gave up after 4.5s: wait longer with -w' ]]
+        [[ ${stderr##*$'\n'} == *"held by $(uname -n) pid $HOLDER_PID "*"($(id -un): why), "*'unless renewed: gave up after 4.5s: wait longer with -w' ]]
     done
 }
 

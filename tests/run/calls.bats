@@ -42,10 +42,10 @@ traced() {
     grep -h -A 1 -e '^vfork(' -e CLONE_VFORK trace.* | tail -n 1 | grep '^setsid('
 }
 
-@test "a run reads the user's name for the log only after its command" {
+@test "a run reads the user's name once, for the store, the event and the log" {
     strace -o /dev/null true || skip 'nothing can be traced here'
-    strace -f -o trace -e trace=%file,exit_group "$VLOCK_BIN" run --note x --log log "$K" -- sleep 0.2
-    [ "$(grep -o -e /etc/passwd -e 'exit_group(' trace | head -n 2 | xargs)" = 'exit_group( /etc/passwd' ]
+    strace -f -o trace -e trace=%file "$VLOCK_BIN" run --note x --log log "$K" -- true
+    [ "$(grep -c /etc/passwd trace)" = 1 ]
 }
 
 @test "a configuration file that goes between two calls counts as absent" {

@@ -90,6 +90,13 @@ static void add_pause_remark(struct row *row, const struct answer *answer, bool 
 
 /* ---- the holder ---- */
 
+static void set_note_to_current_holder(struct row *row, const struct answer *answer) {
+    char note[NOTE_WITH_USER_BYTES];
+
+    set_cell(row, NOTE,
+             holder_user_and_note(note, holder_display_token(answer), answer->grant.user));
+}
+
 static void fill_holder_cells(struct row *row, const struct answer *answer,
                               bool any_holder_is_stopping) {
     struct token_holder holder = {.host = "-"};
@@ -101,7 +108,7 @@ static void fill_holder_cells(struct row *row, const struct answer *answer,
 
         if (pid)
             snprintf(suffix, sizeof suffix, ":%ld", pid);
-        set_cell(row, NOTE, holder.note);
+        set_note_to_current_holder(row, answer);
         if (answer->grant.stopping)
             replace_note_with_remark(row, "(being stopped)");
     } else if (store_is_marker(answer->holder)) {
@@ -111,6 +118,7 @@ static void fill_holder_cells(struct row *row, const struct answer *answer,
         token_shorten(holder.host, answer->holder);
         replace_note_with_remark(row, answer->grant.fenced ? "(" HOLDER_UNNAMED ")"
                                                            : "(no vlock token)");
+        set_note_to_current_holder(row, answer);
         row->colour = answer->grant.fenced ? NULL : "\033[2m";
     }
     if (answer->holding > 1)
@@ -250,6 +258,7 @@ static void set_host_and_note_to_current_holder(struct row *row, const struct an
 
     token_read(holder_display_token(answer), &holder);
     set_host_and_note_from_token(row, holder_display_token(answer));
+    set_note_to_current_holder(row, answer);
     if (row->red_column != RESULT || !token_read(last, &former) ||
         strcmp(former.host, holder.host) == 0)
         return;

@@ -44,14 +44,13 @@ bool queue_is_same_waiter(const struct waiter *a, const struct waiter *b) {
 }
 
 static void fill_row(struct row *row, const struct waiter *waiter, unsigned place) {
-    int64_t waited_ms = clock_wall_ms() - waiter->since_ms;
+    int64_t waited_ms = clock_wall_ms() - holder_waiting_since_ms(waiter);
     struct token_holder process = {.pid = 0};
-    const char *user = "";
 
     row->needs_long_name = !token_read(waiter->token, &process);
     text_format_decimal(row->of[PLACE], place);
     queue_name(row->of[WAITER], waiter->token, NULL);
-    text_printable(row->of[USER], ABRIDGE_BYTES, *user ? user : "-");
+    text_printable(row->of[USER], ABRIDGE_BYTES, *waiter->user ? waiter->user : "-");
     duration_format_rounded(row->of[WAITED], waited_ms > 0 ? waited_ms : 0);
     text_printable(row->of[NOTE], ABRIDGE_BYTES, process.note);
 }

@@ -148,6 +148,30 @@ void value_set_grant(struct value *value, const char *id, const char *token, uin
     set_field(value, "began", "");
 }
 
+/* The user shares the room that is reserved for `who`, and is left out if both do not fit. */
+void value_set_user(struct value *value, const char *encoded) {
+    char tag[EVENT_TAG_DIGITS + 1] = "", text[WORD_BYTES], who[WORD_BYTES];
+    size_t room = WORD_BYTES - strlen(get_field(value->fields, "who", who));
+
+    event_decode_acquirer_from_id(value->grant.id, tag);
+    if (!*tag || !encoded ||
+        (size_t)snprintf(text, sizeof text, "%s,%s", tag, encoded) + sizeof " user=" > room)
+        *text = '\0';
+    set_field(value, "user", text);
+}
+
+/* A client that does not know the field keeps it, even through a grant of its own. */
+void value_read_user(const struct value *value, char user[USERNAME_BYTES]) {
+    char tag[EVENT_TAG_DIGITS + 1] = "", text[WORD_BYTES];
+    const char *name = text + EVENT_TAG_DIGITS + strlen(",");
+
+    *user = '\0';
+    event_decode_acquirer_from_id(value->grant.id, tag);
+    get_field(value->fields, "user", text);
+    if (*tag && text_begins(text, tag) && text[EVENT_TAG_DIGITS] == ',')
+        text_percent_decode(user, USERNAME_BYTES, name, strlen(name));
+}
+
 void value_set_grant_start(struct value *value, int64_t began_ms) {
     char text[WORD_BYTES];
 
@@ -177,6 +201,7 @@ void value_end_grant(struct value *value, enum loss loss) {
     value->grant.lease = 0;
     set_field(value, "changes", "");
     set_field(value, "changed", "");
+    set_field(value, "user", "");
     text_format_decimal(item + 1, value->grant.fence);
     if (loss)
         prepend_to_list(value, "lost", item, LOSSES);

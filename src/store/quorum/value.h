@@ -6,6 +6,7 @@
  *
  *     grants    how often the lock was granted
  *     who       the name of the last grant's holder
+ *     user      TAG,NAME: the user of this grant, if the grant's id has that TAG (store/events.h)
  *     began     FENCE,MS: when that grant began, if its fence is ahead of the time
  *     changes   the last extends and resets of this grant, so that each applies once
  *     changed   how many there were
@@ -66,6 +67,11 @@ uint64_t value_number(const struct value *value, const char *name);
 /* Puts a new grant into a value that is free. `grants` is the count including this grant. */
 void value_set_grant(struct value *value, const char *id, const char *token, uint64_t fence,
                      uint64_t grants);
+
+/* value_set_user() stores the percent-encoded name of the grant's user, which may be NULL. Call it
+ * after value_set_grant(). value_read_user() writes the decoded name, or "" if it is not known. */
+void value_set_user(struct value *value, const char *encoded);
+void value_read_user(const struct value *value, char user[USERNAME_BYTES]);
 
 /* Stores the start time of the grant. Normally the fence is that time in microseconds. Call this
  * after value_set_grant() if it is not, because a clock is or was ahead. */

@@ -45,13 +45,24 @@ static const char *read_name(const char *text, char name[TOKEN_MAX_BYTES + 1]) {
     return text + length + (text[length] == ' ');
 }
 
+const char *valkey_read_user(const char *line, char user[USERNAME_BYTES]) {
+    size_t length = line && *line == '@' ? strcspn(line, " ") : 0;
+
+    *user = '\0';
+    if (!length)
+        return line;
+    text_percent_decode(user, USERNAME_BYTES, line + 1, length - 1);
+    return line + length + (line[length] == ' ');
+}
+
 /* ---- groups ---- */
 
-/* Reads 'FENCE LEFT LIMIT SLOT TOKEN'. A name may follow the marker of a stop. */
+/* Reads '[@USER] FENCE LEFT LIMIT SLOT TOKEN'. A name may follow the marker of a stop. */
 static bool read_share(const redisReply *value, struct holding *out) {
     enum { FENCE, LEFT, LIMIT, SLOT, NUMBERS };
     long long number[NUMBERS];
-    const char *token = read_numbers(reply_string_or_null(value), NUMBERS, number);
+    const char *token =
+        read_numbers(valkey_read_user(reply_string_or_null(value), out->user), NUMBERS, number);
 
     if (!token || number[FENCE] < 0 || !read_limit(number[LIMIT], &out->limit) ||
         number[SLOT] < 0 || number[SLOT] > SLOTS_MAX)
@@ -84,6 +95,7 @@ static bool read_answer_share(const redisReply *value, struct answer *out) {
     out->grant.stopping = text_begins(share.token, STORE_STOP_MARKER);
     stpcpy(out->holder, share.token);
     stpcpy(out->whose, share.whose);
+    stpcpy(out->grant.user, share.user);
     return true;
 }
 
@@ -298,6 +310,13 @@ static void read_stopped_holder(const struct request *request, const char *text,
         stpcpy(request->peek.holders[0].whose, out->whose);
 }
 
+/* Reads the user of an exclusive lock. */
+static void read_holder_user(const struct request *request, const char *text, struct answer *out) {
+    text_percent_decode(out->grant.user, sizeof out->grant.user, text, strlen(text));
+    if (request->peek.holders && request->peek.holders_room)
+        stpcpy(request->peek.holders[0].user, out->grant.user);
+}
+
 /* Parses a grace period: 'LEFT END'. */
 static bool read_grace_period(const char *text, bool is_of_start, struct grace *grace) {
     enum { LEFT, END, NUMBERS };
@@ -408,6 +427,8 @@ static bool parse_name_value_pair(const struct request *request, const redisRepl
         out->loss_reason = out->loss_reason ? out->loss_reason : LOSS_REASON_VANISHED;
     else if (valkey_is_text(name, "whose"))
         read_stopped_holder(request, text, out);
+    else if (valkey_is_text(name, "user"))
+        read_holder_user(request, text, out);
     else if (valkey_is_text(name, "since") && read_numbers(text, 1, &number))
         out->grant.since_ms = number;
     else if (valkey_is_text(name, "grants") && read_numbers(text, 1, &number) && number > 0)

@@ -136,7 +136,7 @@ static bool read_listing_batch(struct listing *listing, const redisReply *reply,
 }
 
 /* Parses the elements that peek.lua adds: the number of waiters, a list of the first waiters as
- * 'ARRIVAL:ID TOKEN', and how often the lock was granted. */
+ * '[@USER] ARRIVAL:ID TOKEN', and how often the lock was granted. */
 static bool read_waiters(const struct request *request, const redisReply *reply, size_t count,
                          struct answer *out) {
     const redisReply *list;
@@ -150,16 +150,18 @@ static bool read_waiters(const struct request *request, const redisReply *reply,
         return false;
     for (size_t i = 0; i < list->elements; i++) {
         const redisReply *one = list->element[i];
-        const char *blank = one->type == REDIS_REPLY_STRING ? strchr(one->str, ' ') : NULL;
         struct waiter *waiter = &request->peek.waiters[i];
+        const char *line =
+            valkey_read_user(one->type == REDIS_REPLY_STRING ? one->str : NULL, waiter->user);
+        const char *blank = line ? strchr(line, ' ') : NULL;
 
         if (!blank)
             return false;
         /* ARRIVAL is in microseconds. */
-        waiter->since_ms = (int64_t)(strtoull(one->str, NULL, 10) / 1000);
+        waiter->since_ms = (int64_t)(strtoull(line, NULL, 10) / 1000);
         waiter->limit = 1;
         *waiter->id = '\0';
-        (void)sscanf(one->str, "%*[0-9]:%32[0-9a-f]", waiter->id);
+        (void)sscanf(line, "%*[0-9]:%32[0-9a-f]", waiter->id);
         valkey_copy_token(waiter->token, blank + 1, one->len - (size_t)(blank + 1 - one->str));
     }
     out->queue.waiting = (unsigned)element_at(reply, AT_WAITING)->integer;

@@ -65,6 +65,10 @@ struct reply_extras {
  * struct answer. */
 int64_t valkey_ttl_from_pttl(long long left_ms);
 
+/* Reads the '@USER ' with which a line about a holder or waiter may begin. Returns the rest of the
+ * line, or NULL if `line` is NULL. */
+const char *valkey_read_user(const char *line, char user[USERNAME_BYTES]);
+
 /* Copies a token, and truncates it if it is too long. Replaces each NUL, which no vlock token
  * contains, with '?'. */
 void valkey_copy_token(char token[TOKEN_MAX_BYTES + 1], const char *bytes, size_t length);

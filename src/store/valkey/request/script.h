@@ -70,7 +70,7 @@ void valkey_write_arguments(const struct valkey_lock *lock, enum lua script,
 
 /* ---- terms.c ---- */
 
-enum { MAX_TERMS = 19 };
+enum { MAX_TERMS = 20 };
 
 /* Arguments of the form NAME=VALUE: see scripts/state.lua. */
 struct terms {
@@ -78,7 +78,7 @@ struct terms {
     unsigned count;
     size_t used; /* bytes used of `text` */
     /* Room for pause tokens or WHEN, an event's author, and the user. */
-    char text[4 * TOKEN_MAX_BYTES + MAX_TERMS * 48];
+    char text[4 * TOKEN_MAX_BYTES + 3 * USERNAME_BYTES + MAX_TERMS * 48];
 };
 
 /* Sets the NAME=VALUE arguments that follow from the request alone. */

@@ -147,18 +147,20 @@ static void add_event_log_args(struct terms *terms, const struct valkey_lock *lo
     const char *token;
     enum event_kind deed = event_kind_of_admin_request(&lock->request, &token);
 
-    /* An ordinary acquire writes events only about other holders, so do not delay the command to
-     * look up our user name. */
-    if (lock->policy->acquires && deed == EVENT_KINDS && !user_name_was_read()) {
-        add_named_arg(terms, "user", "", "-");
-        return;
-    }
     stpcpy(user + strlen(event_user(user)), " ");
     add_named_arg(terms, "user", user, event_user_name_hash());
     if (deed == EVENT_KINDS)
         return;
     snprintf(word, sizeof word, "%s ", event_words[deed]);
     add_named_arg(terms, "deed", word, event_author(token, author));
+}
+
+/* A session writes no events, but others must see its user, too. */
+static void add_own_user_arg(struct terms *terms) {
+    char field[sizeof "user: " + EVENT_TAG_DIGITS], user[EVENT_USER_BYTES];
+
+    stpcpy(stpcpy(stpcpy(field, "user:"), event_user_name_hash()), " ");
+    add_named_arg(terms, "as", field, event_user(user));
 }
 
 static void add_restart_grace_args(struct terms *terms, const struct valkey_lock *lock) {
@@ -243,4 +245,7 @@ void valkey_write_script_named_args(const struct valkey_lock *lock, enum lua scr
         add_restart_grace_args(terms, lock);
     if (script == LUA_ACQUIRE && has_unused_exclusive_grant(lock))
         add_number(terms, "unacked", lock->inflight->unacked_fence);
+    if (script == LUA_ACQUIRE || script == LUA_RECLAIM ||
+        (script == LUA_MEMBER && lock->request.waits && lock->request.id))
+        add_own_user_arg(terms); /* last: see member.lua */
 }

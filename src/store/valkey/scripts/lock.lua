@@ -117,6 +117,11 @@ local function lock_of(lock)
       local serial = try('HGET', lock.keys.fences, 'serial')
       if serial then tell('highest', serial) end
     end
+    -- A caller that holds the lock does not need its own name.
+    if (verdict == NO or token == '') and value and lock.is_readable and lock.is_fenced(value) then
+      local user = user_of(lock.keys, lock.grant)
+      if user then tell('user', user) end
+    end
     if lock.terms.run then tell('run', server_run()) end
     if lock.terms.boot then
       local young = young_for(lock.terms)

@@ -138,7 +138,7 @@ local function shares_of(lock)
     local lines, first_rank = {}, #lock.head.expired_shares
     for index, share in ipairs(
       max_holders > 0 and shares.read_range(first_rank, first_rank + max_holders - 1) or {}) do
-      lines[index] = format_share(share)
+      lines[index] = with_user(lock.keys, share.id, format_share(share))
     end
     tell('holders', lines)
   end
@@ -154,7 +154,9 @@ local function shares_of(lock)
       local group_summary =
         {header.count, shares.smallest_limit(), digits(longest_ttl_ms), digits(header.revocations)}
       tell('group', table.concat(group_summary, ' '))
-      tell('share', format_share(reported_share))
+      local line = format_share(reported_share)
+      tell('share', own_share and verdict == YES and line or
+                    with_user(lock.keys, reported_share.id, line))
     end
     local reply = lock.answer(verdict, ...)
     if reported_share then

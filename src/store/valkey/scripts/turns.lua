@@ -34,6 +34,7 @@ local function open_wait_queue(lock, request, is_lock_held)
       not try('ZADD', keys.queue, 'NX', request.ticket, id) then
       try('HDEL', keys.waiters, id)
     end
+    queue.note_user()
     try('PEXPIRE', keys.waiters, QUEUE_MS)
     try('PEXPIRE', keys.queue, QUEUE_MS)
     update_own_position()
