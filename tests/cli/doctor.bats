@@ -175,6 +175,11 @@ uses_every_command() {
         says 'to end the pause'
         gives 0 resume "$name-2"
         gives 0 history "$name"
+        take -t 10m "$name"
+        VLOCK_TOKEN=$TOKEN gives 2 run --owned "$name" -c 'exit 2'
+        gives 0 release --token "$TOKEN" "$name"
+        gives 0 history --failed --json
+        jq -e '.complete and .events[0].step_status == 2' <<<"$output"
         gives 0 forget --yes "$name"
         says forgotten
     done

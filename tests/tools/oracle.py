@@ -979,8 +979,7 @@ class Episode:
                    "former_holder": 2, "same_token": 1, "expiry": 3, "death": 3, "foreign": 5}
         if self.jobs:
             weights.update(latest=14, stop=4, end_stop=10, hold_for=5, forget=2, recover=6, unused=8, end_of_step=6,
-                           promote=6, remove=3,
-                           clear=1)
+                           promote=6, remove=3, clear=1)
         if self.jobs == "pauses":
             weights.update(pauser=5, pause=12, pause_after_stop=15, during=25, resume=12, arrive=12, latest=6, expiry=7,
                            stop=9, end_stop=15)
