@@ -241,7 +241,7 @@ END
     for command in "run $K true" "extend $K 1m" "reacquire $K" "release $K"; do
         # shellcheck disable=SC2086 # several words
         gives 79 --token-file token $command
-        says 'released already' '--keep-alive when its process exited'
+        says 'released already' "--keep-alive' when its process exited"
         hides 'a longer -t'
     done
 }
