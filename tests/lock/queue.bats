@@ -66,7 +66,7 @@ pass_through() {
     gives 0 queue "$K"
     [ -z "$stderr" ]
     [ "$(xargs <<<"${lines[0]}")" = 'PLACE WAITER USER WAITED NOTE' ]
-    [[ ${lines[1]} =~ ^1\ +$(name_of A)\ +[^\ ]+\ +[0-9][0-9.a-z]+\ +nightly\ build$ ]]
+    [[ ${lines[1]} =~ ^1\ +$(name_of A)\ +$(id -un)\ +[0-9][0-9.a-z]+\ +nightly\ build$ ]]
     [[ ${lines[2]} =~ ^2\ +$(name_of B)\  ]]
     [ "${#lines[@]}" = 3 ]
     gives 0 queue --json "$K"

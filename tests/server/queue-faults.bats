@@ -130,23 +130,20 @@ has_asked() { [ "$(asked "$1")" -gt 0 ]; }
     leave H
 }
 
-@test "a late copy of --clear spares the waiters that have arrived since" {
+@test "a delayed --clear spares the waiters that have arrived since" {
     own_server
     start_proxy
     enter H "$K"
     line_up A "$K"
-    gives 0 queue --promote "$(name_of A)" "$K"
-    rule hold steer=
+    rule late steer=
     background "$VLOCK_BIN" -u "$PROXY_URL" --reply-timeout 10m queue --clear --yes "$K"
     operator=$!
-    was_removed A
+    until_true 20 has "$PROXY/log" fired
     line_up B "$K"
-    cli config resetstat >/dev/null
-    drop_connections
     touch "$PROXY/go"
     ends 0 "$operator"
     has err 'removed 1 waiter'
-    until_true 20 pids_are B
+    was_removed A
     leave H
     gets_in B
     leave B

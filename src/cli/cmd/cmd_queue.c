@@ -14,6 +14,7 @@
 #include "cli/print.h"
 #include "cli/view/queue_table.h"
 #include "conf/plural.h"
+#include "lock/holder.h"
 #include "lock/note.h"
 #include "lock/report.h"
 #include "lock/token.h"
@@ -113,7 +114,8 @@ static enum outcome choose_waiter(struct queue_command *q, struct error *why) {
     char name[QUEUE_NAME_BYTES];
 
     for (const struct waiter *it = first; it < end; it++) {
-        if (strcmp(queue_name(name, it->token, strchr(q->waiter, '/') ? it->id : NULL), q->waiter))
+        queue_name(name, it->token, strchr(q->waiter, '/') ? it->id : NULL);
+        if (strcmp(name, q->waiter) != 0)
             continue;
         if (chosen && !queue_is_same_waiter(chosen, it))
             return error_set(why, FAILED, EXIT_USAGE,
@@ -130,34 +132,40 @@ static enum outcome choose_waiter(struct queue_command *q, struct error *why) {
     return DONE;
 }
 
-/* Shows the waiters, and asks. Those that arrive while the operator reads are spared. */
-static enum outcome confirm_clear(struct queue_command *q, struct error *why) {
-    enum { MAX_SHOWN = 20 };
-    unsigned count = q->answer.queue.waiting - q->listed, shown = 0;
-    bool asks = question_is_possible(&q->ctx);
-    char name[QUEUE_NAME_BYTES];
+/* Limits --clear to the waiters that we have seen, and returns their number. So a job that arrives
+ * while the operator reads the question, or while the request is delayed, is spared. */
+static unsigned choose_all_waiters(struct queue_command *q) {
+    unsigned unlisted = q->answer.queue.waiting - q->listed, count = unlisted;
 
-    for (const struct waiter *it = q->details->waiters; it < q->details->waiters + q->listed;
-         it++) {
-        struct token_holder process = {.pid = 0};
+    for (unsigned i = 0; i < q->listed; i++) {
+        const struct waiter *it = &q->details->waiters[i];
 
         if (store_is_waiting_pause(it->token))
             continue;
         count++;
-        if (q->listed == q->answer.queue.waiting && it->since_ms > q->steer.arrived_ms)
+        if (!unlisted && it->since_ms > q->steer.arrived_ms)
             q->steer.arrived_ms = it->since_ms;
-        token_read(it->token, &process);
-        if (asks && shown++ < MAX_SHOWN)
-            message_warning(&q->ctx.messages, "waiting: %s%s%s%s",
-                            queue_name(name, it->token, NULL), *process.note ? " (" : "",
-                            process.note, *process.note ? ")" : "");
     }
-    if (!count)
-        return PENDING;
-    if (!asks)
+    return count;
+}
+
+static enum outcome confirm_clear(struct queue_command *q, unsigned count, struct error *why) {
+    enum { MAX_SHOWN = 20 };
+    char name[QUEUE_NAME_BYTES], note[HOLDER_NOTE_BYTES];
+
+    if (q->ctx.options->value[OPT_YES])
+        return DONE;
+    if (!question_is_possible(&q->ctx))
         return error_set(why, FAILED, EXIT_USAGE,
                          "%u waiting: without a terminal, add --yes to clear the queue. Then " RISK,
                          count);
+    for (unsigned i = 0; i < q->listed && i < MAX_SHOWN; i++) {
+        const struct waiter *it = &q->details->waiters[i];
+
+        if (!store_is_waiting_pause(it->token))
+            message_warning(&q->ctx.messages, "waiting: %s%s", queue_name(name, it->token, NULL),
+                            holder_format_note(note, it->token, it->user));
+    }
     message_warning(&q->ctx.messages, "%u waiting: if you clear the queue, " RISK, count);
     return question_ask(&q->ctx, &q->interrupt, "clear it?", "nobody was removed", why);
 }
@@ -217,17 +225,15 @@ static enum outcome steer_queue(struct queue_command *q, struct error *why) {
                                     .token = token,
                                     .id = id,
                                     .steer = &q->steer};
-    enum outcome outcome = DONE;
+    unsigned count = q->waiter ? 0 : choose_all_waiters(q);
+    enum outcome outcome;
     struct answer now;
 
     if (is_pattern_or_list(q->ctx.name) && report_lock_is_unknown(&q->answer, &q->details->history))
         return refuse_pattern_or_list(q->ctx.name, false, why);
-    if (q->waiter)
-        outcome = choose_waiter(q, why);
-    else if (!q->ctx.options->value[OPT_YES])
-        outcome = confirm_clear(q, why);
-    if (outcome == PENDING) /* there is nobody to ask about */
+    if (!q->waiter && !count)
         return report_clear(q, &(struct steered){0}, why);
+    outcome = q->waiter ? choose_waiter(q, why) : confirm_clear(q, count, why);
     if (outcome != DONE)
         return outcome;
     if (make_operator_token(q, token, why) != DONE || token_make_id(id, why) != DONE)
