@@ -37,7 +37,7 @@ long syscall(long number, ...) {
     va_end(list);
     long result = NEXT(syscall)(number, a[0], a[1], a[2], a[3], a[4], a[5]);
     int signo = number == SYS_pidfd_send_signal && result == 0 ? (int)a[1] : 0;
-    if (signo == SIGSTOP)
+    if (signo == SIGSTOP && !frozen_at.tv_sec)
         clock_gettime(CLOCK_BOOTTIME, &frozen_at);
     if (signo == SIGTERM || signo == SIGINT || signo == SIGKILL)
         nanosleep(&(struct timespec){.tv_nsec = 100000000}, NULL);
