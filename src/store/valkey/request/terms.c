@@ -129,7 +129,7 @@ void valkey_write_request_named_args(const struct valkey_lock *lock, struct term
         add_acquire_named_args(terms, request);
     if (script == LUA_RELEASE || script == LUA_RESET || script == LUA_RENEW)
         add_result(terms, &request->job);
-    if (lock->policy->pauses)
+    if (script == LUA_RESET && request->job.pause)
         add_named_arg(terms, "pause", "", request->job.pause);
     if ((script == LUA_BREAK || script == LUA_STOP) && request->revocation.by)
         add_named_arg(terms, "by", "", request->revocation.by);
