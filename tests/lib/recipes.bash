@@ -1,8 +1,58 @@
 # recipes.bash - helpers that extract the code examples (recipes) from docs/ and run them unchanged.
+# shellcheck disable=SC2016 # backquotes of Markdown
 
 # recipe TITLE: the fenced code in the section with this title, without its transcripts (transcripts.bash)
 recipe() {
     sed -sn "/^## $1\$/,/^## /{/^\`\`\`console/,/^\`\`\`\$/d; /^\`\`\`/,/^\`\`\`\$/{/^\`\`\`/d; p}}" "$TESTS"/../docs/*.md | grep .
+}
+
+# page_section PAGE TITLE: the text under that heading, up to the next heading of any level. PAGE is a path from the top
+# of the source.
+page_section() {
+    TITLE=$2 awk '/^```/ { fenced = !fenced } !fenced && sub(/^#+ /, "") { here = $0 == ENVIRON["TITLE"]; next } here' \
+        "$TESTS/../$1" | grep .
+}
+
+# inline_code PAGE TITLE REGEX: the text in backquotes in that section that matches. Fails if there is none, or if several
+# different texts match.
+inline_code() {
+    local found
+    found=$(page_section "$1" "$2" | sed '/^```/,/^```$/d' | grep -o '`[^`]*`' | tr -d '`' | sed 's/\\|/|/g' | sort -u |
+        grep -E -e "$3") || return
+    [[ $found != *$'\n'* ]] || return
+    echo "$found"
+}
+
+# readme_recipe TITLE [N]: the fenced code in that section of the README, or only its Nth block
+readme_recipe() {
+    page_section README.md "$1" |
+        awk -v n="${2:-0}" '/^```/ { fenced = !fenced; seen += fenced; next } fenced && (seen == n || !n)' | grep .
+}
+
+# cron_commands: the commands of the crontab on stdin, without their five time fields
+cron_commands() { sed -En 's/^([^ =]+ ){5} *//p' | grep .; }
+
+# tick TITLE: the commands of the crontab in the section with this title
+tick() { recipe "$1" | cron_commands; }
+
+# as_under_cron: gives the test the variables by which vlock recognizes a job of cron.
+as_under_cron() {
+    unset TERM SSH_CONNECTION CI BUILD_NUMBER TF_BUILD
+    export LOGNAME=root
+}
+
+# at_half_past_noon: a zone in which a quarter of an hour has just begun, so that no tick falls into the test
+at_half_past_noon() {
+    local west=$(((EPOCHSECONDS / 60 + 690) % 1440))
+    printf -v TZ 'NOON%d:%02d' $((west / 60)) $((west % 60))
+    export TZ
+}
+
+# github_step WORD: the step of the job in "GitHub Actions" that has this word, as a list of one step
+github_step() {
+    recipe 'GitHub Actions' | sed -n 's/^      //p' |
+        WORD=$1 awk '/^- / { n++ } { steps[n] = steps[n] $0 "\n" } index($0, ENVIRON["WORD"]) { wanted = n }
+            END { printf "%s", steps[wanted] }' | grep .
 }
 
 # documented_permissions: the commands that docs/server.md allows the user vlock, as in `+get`, one on each line
