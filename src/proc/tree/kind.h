@@ -10,7 +10,8 @@
 
 #include <stdbool.h>
 
-/* BACKGROUND PROCESSES in vlock-run(1) has the same names. A set of kinds has bit N for kind N. */
+/* "Background processes" in docs/limits.md has the same names.
+ * A set of kinds has bit N for kind N. */
 enum kind {
     KIND_WORKER,     /* `work &`: it has the run's input or output */
     KIND_REDIRECTED, /* `work >log 2>&1 &` */

@@ -1,4 +1,4 @@
-/* facts_test.c - real processes are of the kinds that vlock-run(1) describes. */
+/* facts_test.c - real processes are of the kinds that docs/limits.md describes. */
 #include "base/file.h"
 #include "proc/job_test.h"
 
