@@ -6,7 +6,8 @@ load ../lib/helpers
 load ../lib/crons
 load ../lib/recipes
 
-# write_crontab: ./crontab has each job of both pages, due in every minute, and changed as the example is.
+# write_crontab: ./crontab has each job of both pages, due in every minute, and changed as the example is. All use the
+# configured store. Lines that are alternatives for one job get different names.
 write_crontab() {
     local begin
     recipe "BusyBox's cron" >example
@@ -14,6 +15,7 @@ write_crontab() {
     {
         grep '^MAILTO=' example
         sed -n '/^```cron/,/^```$/p' "$TESTS"/../{README.md,docs/cron.md} | grep -vFf example |
+            sed -E '/-u local:/{s/-u local: //; s/ -- /-alone&/}; s/backup -- backup.sh/nightly -- backup.sh/' |
             sed -En "s|^([^ =]+ ){5} *|* * * * * $begin |p" | sed -E 's|cd /[-a-z/]+|cd /run/home|' | sort -u
     } >./crontab
 }
@@ -52,7 +54,8 @@ SH
     write_crontab
     write_busybox_host
     install -D "$VLOCK_BIN" bin/vlock
-    for job in bin/{sync-orders,pg_dump,import-orders,incremental-backup,full-backup,send-report} sbin/backup; do
+    for job in bin/{sync-orders,pg_dump,import-orders,incremental-backup,full-backup,send-report} \
+        bin/{backup.sh,send-invoices,certbot} sbin/backup; do
         install /dev/stdin "$job" <<'SH'
 #!/bin/sh
 echo "${0##*/} $(vlock config | grep -c unix:///run/store/sock)" >>/run/home/ran
@@ -71,9 +74,12 @@ SH
     tail said* busybox-*/{ran,mail,vlock.err} || :
 
     cd busybox-configured
-    [ "$(sort -u ran | xargs)" = "$(echo {backup,full-backup,import-orders,incremental-backup,pg_dump,send-report,sync-orders}' 1')" ]
+    jobs=(backup backup.sh certbot full-backup import-orders incremental-backup pg_dump send-invoices send-report sync-orders)
+    diff <(sort -u ran) <(printf '%s 1\n' "${jobs[@]}")
     gives 0 list -a --names
-    [ "${lines[*]}" = 'backup disk dump full import incremental orders orders-0400 orders-0730 overdue production:mail report staging:mail sync' ]
+    names=(backup "certbot-$(hostname)" disk dump full import{,-alone} incremental invoices nightly orders{,-0400,-0730} overdue
+        production:mail report staging:mail sync{,-alone})
+    [ "${lines[*]}" = "${names[*]}" ]
     grep '^To: root|.*|overdue .* exit 1 ' mail
     grep '^To: root|the disk is full|$' mail
     not grep -v -e overdue -e 'the disk is full' mail
@@ -89,8 +95,7 @@ SH
 @test "a line with --overlap starts beside its last run only if it ends as cron.md says" {
     needs_cron
     busybox --list | grep -qx crond || skip 'there is no BusyBox with crond here'
-    # shellcheck disable=SC2016 # backticks of Markdown
-    ending=$(sed -n 's/^End such a line with `\([^`]*\)`.*/\1/p' "$TESTS/../docs/cron.md")
+    ending=$(inline_code docs/cron.md "BusyBox's cron" FILE)
     mkdir tabs spool locks
     line="* * * * * cd $PWD; $VLOCK_BIN -u local:$PWD/locks run -n -E 0 --overlap --once '* * * * *'"
     install -m 600 /dev/stdin tabs/root <<EOF

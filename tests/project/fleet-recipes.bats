@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The recipes that all hosts start at once: a cron job that another host takes over, a migration, and a rolling reboot.
+# The recipes that all hosts start at once: a migration, and a rolling reboot. cron-recipes.bats has the cron jobs.
 # shellcheck disable=SC2016 # the scripts expand their own variables
 # bats file_tags=once
 
@@ -13,18 +13,17 @@ setup_file() {
     start_store valkey
 }
 
-# with_programs: empties the store, and puts vlock and the jobs into PATH. A job logs its start, waits for the file
+# with_programs: empties the store, and puts vlock and the migration into PATH. That job logs its start, waits for the file
 # ./go, and fails if BROKEN is set.
 with_programs() {
     mkdir bin
     ln -s "$VLOCK_BIN" bin/vlock
-    install /dev/stdin bin/sync-orders <<'SH'
+    install /dev/stdin bin/migrate-database <<'SH'
 #!/bin/sh
 echo "${0##*/}${VERSION:+ $VERSION}${BROKEN:+ broken}" >>log
 until [ -e go ]; do sleep 0.05; done
 [ -z "$BROKEN" ] || exit 3
 SH
-    cp bin/sync-orders bin/migrate-database
     export PATH=$PWD/bin:$PATH
     cli flushall >/dev/null
 }
@@ -35,38 +34,6 @@ start_broken_host() {
     BROKEN=1 background sh -c "$1"
     BROKEN_HOST=$!
     until_true 30 test -s log
-}
-
-@test "if the first host is broken, the others skip a cron job with -n, and one takes it over with the advised -w" {
-    local west=$(((EPOCHSECONDS / 60 + 690) % 1440))
-    printf -v TZ 'NOON%d:%02d' $((west / 60)) $((west % 60)) # a quarter of an hour has just begun
-    export TZ
-    with_programs
-    for page in README.md docs/cron.md; do
-        cli flushall
-        line=$(sed -n 's/^\*\/15 \* \* \* \*  vlock/vlock/p' "$TESTS/../$page" | grep .)
-        option=$(sed -n 's/.*rite `\(-w [^`]*\)` in place of `-n`.*/\1/p' "$TESTS/../$page" | grep .)
-        start_broken_host "$line"
-        observe sh -c "$line"
-        [ "$status/$stderr" = 0/ ]
-        touch go
-        ends 3 $BROKEN_HOST
-        logged 'sync-orders broken'
-
-        line=${line/ -n / $option }
-        start_broken_host "$line"
-        others=()
-        for _ in 1 2; do
-            background env -u TERM -u SSH_CONNECTION -u CI LOGNAME=root sh -c "$line >>mail 2>&1"
-            others+=($!)
-        done
-        until_true 30 shows sync '.waiting == 2'
-        touch go
-        ends 3 $BROKEN_HOST
-        for host in "${others[@]}"; do ends 0 "$host"; done
-        logged 'sync-orders'{' broken',}
-        not grep . mail
-    done
 }
 
 # write_entrypoint: ./entrypoint is the recipe for an entrypoint, with the line that migrates once for each version.
@@ -95,6 +62,16 @@ write_entrypoint() {
     [ "$(sort started | xargs)" = '1 1 2' ]
     for version in 1 2; do VERSION=$version sh entrypoint true; done
     logged 'migrate-database '{'1 broken',1,2}
+}
+
+@test "production skips a migration that staging has done, unless their prefixes differ" {
+    with_programs
+    write_entrypoint
+    touch go
+    for _ in staging production; do VERSION=1 VLOCK_PREFIX=shop: sh entrypoint true; done
+    logged 'migrate-database 1'
+    for prefix in staging: production: staging: production:; do VERSION=2 VLOCK_PREFIX=$prefix sh entrypoint true; done
+    logged 'migrate-database '{1,2,2}
 }
 
 @test "a migration is remembered for as many days as the page says, and does not start without a version" {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The output that the README and the guides on servers, services and programs show is what vlock prints.
+# The output that the guides on servers, services and programs show is what vlock prints.
 # bats file_tags=once
 
 load ../lib/helpers
@@ -7,41 +7,6 @@ load ../lib/recipes
 load ../lib/transcripts
 
 setup_file() { start_store valkey; }
-
-@test "the README's first screen shows a real wait, and has the commands to install and test" {
-    # The deploy ends when the second run has shown the holder on its terminal. The last sed erases that line, as a terminal does.
-    printf '#!/bin/sh\nuntil grep -qs "waiting.*held by" terminal; do sleep 0.05; done\n' | install /dev/stdin deploy.sh
-    transcript README.md 'vlock' |
-        sed '1a$ await vlock locked deploy
-            s/vlock.*echo my turn/TERM=xterm script -qfc "&" terminal | sed "s,.*\\[K,,"/' | replay
-    head -n 26 "$TESTS/../README.md" >screen
-    has screen '    sh packaging/quickstart.sh'
-    has screen '    sh tests/run.sh'
-}
-
-@test "the README's examples of steps work as shown, and a failed step ends the script and frees the lock" {
-    transcript README.md 'Share a lock between steps' | replay
-    gives 1 locked deploy
-    ln -s "$VLOCK_BIN" vlock
-    export PATH=$PWD:$PATH TMPDIR=$PWD
-    sed -n '/^#!/,/^```/p' "$TESTS/../README.md" | sed '$d' >steps
-    observe sh steps
-    [ "$status/$stderr" = 0/ ]
-    prints $'step one\nstep two'
-    gives 1 locked deploy
-    sed -i 's/echo step one/false/' steps
-    observe sh steps
-    [ "$status/$output" = 1/ ]
-    await_keepers
-    gives 1 locked deploy
-}
-
-@test "whoever copies all settings of the README uses the server" {
-    sed -n '/^## Use it/,/^## /s/^    //p' "$TESTS/../README.md" | sed "/^vlock /d; s/sudo //; s|/etc/vlock|$PWD|" >script
-    echo '"$1" config --config vlock.conf --json >settings' >>script
-    (umask 022 && sh -e script "$VLOCK_BIN")
-    [[ $(jq -r .settings.url.value settings) == valkey://locks.example* ]]
-}
 
 @test "a script that locks itself ends if vlock is missing" {
     recipe 'A lock for a whole script' >script

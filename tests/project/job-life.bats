@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The steps of a job's life in docs/cron.md, and the README's crontab, under the installed cron(8) and with the alert.
+# The steps of a job's life in docs/cron.md, and the README's crontabs, under the installed cron(8) and with the alert.
 #
 # That cron has mounts, processes and a network of its own, so it sees no crontab of the machine. In there the
 # test's directory is /run/test, sendmail writes to ./mail, and the test sets the clock.
@@ -150,24 +150,46 @@ run_as_operator() {
     [ "$status" -eq 0 ]
 }
 
-# install_crontab SED_SCRIPT: installs the alert and the nightly job, edited by SED_SCRIPT. It sets the file's
-# mtime, by which cron detects a change.
+# install_table: installs ./table as the crontab. It sets the file's mtime, by which cron detects a change.
+install_table() { run_as_operator 'crontab table; touch /var/spool/cron/crontabs /var/spool/cron/crontabs/root -d @'"$NOW"; }
+
+# install_crontab SED_SCRIPT: installs the alert and the nightly job, edited by SED_SCRIPT.
 install_crontab() {
     {
-        recipe 'Every 15 minutes, on many hosts' | sed 1q
+        recipe 'One host' | grep '^PATH='
         recipe 'A nightly job with three tries' | sed "$1"
         recipe 'One alert for all jobs, by mail'
     } >table
-    run_as_operator 'crontab table; touch /var/spool/cron/crontabs /var/spool/cron/crontabs/root -d @'"$NOW"
+    install_table
 }
 
-@test "the README's crontab finds vlock in /usr/local/bin, and starts its job" {
+@test "the crontabs for one host find vlock in /usr/local/bin, and start their jobs without a configured store" {
     start_cron '01 04:10'
-    cp bin/backup bin/sync-orders
-    sed -n '/^```cron/,/^```$/{/^```/d; p}' "$TESTS/../README.md" >table
-    run_as_operator 'crontab table; touch /var/spool/cron/crontabs /var/spool/cron/crontabs/root -d @'"$NOW"
+    run_as_operator 'rm /etc/vlock/vlock.conf; mkdir -m 1777 /run/lock'
+    for job in sync-orders import-orders; do cp bin/backup bin/$job; done
+    readme_recipe 'Guard a cron job' 1 >table
+    install_table
     run_cron_at '01 04:15' '01 04:20' '01 04:30'
     jobs_ran 'Mon 04:15 sync' 'Mon 04:30 sync'
+    recipe 'One host' >table
+    install_table
+    run_cron_at '01 04:40' '01 04:45' '01 04:50'
+    jobs_ran 'Mon 04:40 import' 'Mon 04:50 import'
+}
+
+# The job's line stands in the crontab twice, as if for two hosts.
+@test "the README's crontab for many hosts makes one backup each night, and mails after a night in which all hosts fail" {
+    start_cron '01 02:20'
+    cp bin/backup bin/backup.sh
+    readme_recipe 'Guard a cron job' 2 | sed /backup/p >table
+    install_table
+    run_cron_at '01 02:30' '01 12:00' '02 02:30' '02 12:00'
+    jobs_ran {Mon,Tue}' 02:30 backup'
+    touch broken
+    run_cron_at '03 02:30' '03 06:00'
+    jobs_ran 'Wed 02:30 backup'{,}
+    run_cron_at '03 12:00'
+    grep '^backup .* exit 1 ' mail
 }
 
 @test "a job is installed, changed, run by hand, paused, renamed and retired, and the alert is always right" {

@@ -29,7 +29,8 @@ mkdir "$HOME/project"
 cd "$HOME/project"
 printf 'deploy:\n\t@echo deployed under $$VLOCK_NAME\n' >Makefile
 usage_commands=$(cd "$source" && section_commands 'Use it')
-run_commands "$usage_commands" | tee log
+# No server has the README's name, so the lines that take a lock use the option that it gives for one machine.
+run_commands "$(echo "$usage_commands" | sed 's/^vlock /&-u local: /')" | tee log
 [ "$(grep -c 'deployed under deploy' log)" -eq 3 ]
 sudo vlock config | grep -F valkey://locks.example
 sudo rm /etc/vlock/vlock.conf

@@ -4,6 +4,7 @@
 # shellcheck disable=SC2016 # an inner shell expands the quoted code
 
 load ../lib/helpers
+load ../lib/recipes
 
 BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
 export BATS_TEST_NAME_PREFIX
@@ -37,7 +38,7 @@ start_job() {
 
 # bats test_tags=quick,asan
 @test "a job that is killed under the README's cron line prints a warning, and a job that succeeds prints nothing" {
-    line=$(sed -n 's/^[*0-9][*0-9/ ]* \(vlock run .*\) sync -- sync-orders$/\1/p' "$TESTS/../README.md" | head -n 1)
+    line=$(readme_recipe 'Guard a cron job' 1 | cron_commands | sed -n 's/-u local: //; s/ sync -- sync-orders$//p' | grep .)
     mkdir bin
     ln -s "$VLOCK_BIN" bin/vlock
     printf '#!/bin/sh\necho ran >>log\n[ -z "$SIGNAL" ] || kill -s "$SIGNAL" $$\n' >bin/sync-orders

@@ -1,0 +1,138 @@
+#!/usr/bin/env bats
+# The README's first screen, and its recipes for a command and for CI, run as printed. cron-recipes.bats has its crontabs,
+# and newcomer.sh its installation.
+# bats file_tags=once
+
+load ../lib/helpers
+load ../lib/recipes
+load ../lib/transcripts
+
+setup_file() {
+    export BATS_NO_PARALLELIZE_WITHIN_FILE=1
+    start_store valkey
+}
+
+# with_programs: empties the store, and puts vlock and a mock make (recipes.bash) into PATH.
+with_programs() {
+    mkdir bin
+    ln -s "$VLOCK_BIN" bin/vlock
+    witness bin/make
+    export PATH=$PWD/bin:$PATH TMPDIR=$PWD
+    cli flushall >/dev/null
+}
+
+@test "the README's first screen shows a real wait, and has the commands to install and test" {
+    # The deploy ends when the second run has shown the holder on its terminal. The last sed erases that line, as a terminal does.
+    printf '#!/bin/sh\nuntil grep -qs "waiting.*held by" terminal; do sleep 0.05; done\n' | install /dev/stdin deploy.sh
+    transcript README.md 'vlock' |
+        sed '1a$ await vlock locked deploy
+            s/vlock.*echo my turn/TERM=xterm script -qfc "&" terminal | sed "s,.*\\[K,,"/' | replay
+    head -n 26 "$TESTS/../README.md" >screen
+    has screen '    sh packaging/quickstart.sh'
+    has screen '    sh tests/run.sh'
+}
+
+@test "whoever copies all settings of the README uses the server" {
+    sed -n '/^## Use it/,/^## /s/^    //p' "$TESTS/../README.md" | sed "/^vlock /d; s/sudo //; s|/etc/vlock|$PWD|" >script
+    echo '"$1" config --config vlock.conf --json >settings' >>script
+    env -u VLOCK_URL sh -e script "$VLOCK_BIN"
+    [[ $(jq -r .settings.url.value settings) == valkey://locks.example* ]]
+}
+
+# write_wrapped_commands: writes the three lines of "Wrap a command" to ./waits, ./limited and ./impatient.
+write_wrapped_commands() {
+    local name
+    page_section README.md 'Wrap a command' | sed -n 's/^    vlock /exec vlock /p' >commands
+    [ "$(wc -l <commands)" -eq 3 ]
+    for name in waits limited impatient; do head -n 1 commands >$name && sed -i 1d commands; done
+}
+
+@test "Wrap a command: each line has its command's status, and exits with 79 if the lock is lost" {
+    with_programs
+    write_wrapped_commands
+    for line in waits limited impatient; do
+        observe sh $line
+        [ "$status/$stderr" = 0/ ]
+        touch fail-deploy
+        observe sh $line
+        [ "$status/$stderr" = 3/ ]
+        mv fail-deploy hold-deploy
+        background sh $line
+        until_true 30 test -e held
+        gives 0 break --yes deploy
+        until_true 30 rm asked
+        rm held
+        ends 79 $!
+    done
+    logged 'make deploy under deploy'{,,}{,,}
+}
+
+@test "Wrap a command: while the lock is held, the lines wait or exit with 75, and status shows the waiter" {
+    with_programs
+    write_wrapped_commands
+    take -t 1h deploy
+    observe sh impatient
+    [ "$status" -eq 75 ]
+    read -ra words < <(sed 's/^exec vlock//; s/-w 5m//; s/#.*//' limited)
+    waits_out 75 "${words[@]}"
+    for line in waits limited; do
+        second_copy deploy sh $line
+        observe sh -c "$(inline_code README.md 'Wrap a command' '^vlock status')"
+        grep " 1\. .* pid $SECOND " <<<"$output"
+        gives 0 release --token "$TOKEN" deploy
+        ends 0 "$SECOND"
+        take -t 1h deploy
+    done
+    logged 'make deploy under deploy'{,}
+}
+
+# prepare_ci_job: starts a server with a password, gives the job the variables that the README names, and writes ./job.
+prepare_ci_job() {
+    with_programs
+    SERVER_PASSWORD=sesame start_server valkey --requirepass sesame
+    unset VLOCK_URL
+    export "$(inline_code README.md 'Lock the steps of a CI job' '^VLOCK_.*URL')=valkey://127.0.0.1:$PORT"
+    export "$(inline_code README.md 'Lock the steps of a CI job' '^VLOCK_.*PASS')=sesame"
+    readme_recipe 'Lock the steps of a CI job' | install /dev/stdin job
+}
+
+@test "Lock the steps of a CI job: a second job waits for all steps of the first" {
+    prepare_ci_job
+    touch hold-migrate
+    background ./job
+    first=$!
+    until_true 30 test -e held
+    not grep . err
+    second_copy deploy ./job
+    rm held
+    ends 0 $first
+    ends 0 "$SECOND"
+    logged 'make '{migrate,deploy,migrate,deploy}' under deploy'
+    gives 1 locked deploy
+    await_keepers
+    stop_server
+}
+
+@test "Lock the steps of a CI job: a failed step, a lost lock or a wrong password ends the job, and leaves no lock" {
+    prepare_ci_job
+    touch fail-migrate
+    observe ./job
+    [ "$status/$stderr" = 3/ ]
+    await_keepers
+    gives 1 locked deploy
+
+    mv fail-migrate hold-migrate
+    background ./job
+    until_true 30 test -e held
+    gives 0 break --yes deploy
+    until_true 30 test -e asked
+    rm held
+    ends 79 $!
+    await_keepers
+
+    VLOCK_PASSWORD=wrong observe ./job
+    [ "$status" -eq 77 ]
+    gives 1 locked deploy
+    logged 'make migrate under deploy'{,}
+    stop_server
+}
