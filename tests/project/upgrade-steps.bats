@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The upgrade steps of CHANGELOG.md work as printed. Each test also shows what happens without its step.
+# The upgrade steps of CHANGELOG.md and docs/upgrading.md work as printed. Each test also shows what happens without its step.
 # shellcheck disable=SC2016 # the scripts expand their own variables
 # bats file_tags=once
 
@@ -13,10 +13,13 @@ load ../lib/releases
 setup_file() { start_store valkey; }
 
 # entry VERSION: prints that version's section of the changelog.
-entry() { sed -n "/^## $1 - /,/^## /p" "$TESTS/../CHANGELOG.md"; }
+entry() { sed -n "/^## $1\( - \|\$\)/,/^## /p" "$TESTS/../CHANGELOG.md"; }
 
 # step VERSION N: prints the text of that upgrade step.
-step() { entry "$1" | awk -v number="$2." '!/^ / { is_wanted = $1 == number } is_wanted'; }
+step() {
+    { entry "$1" && sed -n "/^## To $1\$/,/^## /p" "$TESTS/../docs/upgrading.md"; } |
+        awk -v number="$2." '!/^ / { is_wanted = $1 == number } is_wanted'
+}
 
 # code REGEX: prints the one text in backquotes on stdin that matches, with $K as the lock's name.
 code() {
@@ -42,6 +45,34 @@ start_replica() {
     rig on "$PORT" set filler 1
     until_true 30 eval 'rig on "$PORT" info replication | grep -q "state=online,offset=[1-9]"'
     gives 0 run -w 10m "$K" -- true
+}
+
+# --- the newest release ----------------------------------------------------------------------
+
+# newest_step: prints the text at the top of the changelog's first entry, which has its one upgrade step.
+newest_step() { entry Unreleased | sed '/^### /q'; }
+
+@test "Unreleased: a script with its own store exits with 78 under a run, and each advised option chooses one store" {
+    with_programs
+    team=$VLOCK_URL own=local:$PWD/locks
+    unset VLOCK_URL
+    printf '%s\n' "url = $team" '[profile own]' "url = $own" | install -Dm 600 /dev/stdin .config/vlock/vlock.conf
+    install -m 600 /dev/stdin own.conf <<<"url = $own"
+    hide=$(newest_step | code ^--hide)
+    name_store=$(newest_step | code '^-u ')
+    for choice in "vlock $(newest_step | code '^--config') own.conf" "$(newest_step | code _CONFIG)=own.conf vlock" \
+        "$(newest_step | code _PROFILE)=own vlock"; do
+        echo "$choice run -n $K -- sh -c 'for url; do vlock -u \$url locked $K && echo \$url; done; :' - $team $own" >script
+        observe sh script
+        prints "$own"
+        gives 78 run outer -- sh script
+        prints ''
+        gives 78 run "$hide" outer -- vlock run middle -- sh script
+        gives 0 run "$hide" outer -- vlock run "$hide" middle -- sh script
+        prints "$own"
+        gives 0 run "${name_store% URL}" "$team" outer -- sh script
+        prints "$team"
+    done
 }
 
 # --- 4.0.0 -----------------------------------------------------------------------------------
@@ -161,6 +192,29 @@ PY
     [ "$status" -eq 0 ]
     goes 79 A
     stop_server
+}
+
+@test "4.0.0, step 4: the advised stop refuses several holders, and ends each of them with the advised option" {
+    with_programs
+    stop=$(step 4.0.0 4 | code '^vlock stop')
+    for label in A B; do enter $label --slots 2 "$K"; done
+    observe sh -c "$stop"
+    [ "$status" -ne 0 ]
+    is_so "$K" '.holders | length == 2'
+    for label in A B; do
+        sh -c "$stop $(step 4.0.0 4 | code ^--fence) $(variable $label VLOCK_FENCE)"
+        goes 79 $label
+    done
+}
+
+@test "4.0.0, step 4: the advised stop waits for the lock of a plain acquire, which the advised break frees" {
+    with_programs
+    take -t 1h "$K"
+    observe sh -c "$(step 4.0.0 4 | code '^vlock stop') -w 0"
+    [ "$status" -eq 75 ]
+    gives 0 locked "$K"
+    sh -c "$(step 4.0.0 4 | code '^vlock break') --yes $K"
+    gives 1 locked "$K"
 }
 
 @test "4.0.0, step 4: behind a proxy that hangs up at WAIT, a job runs only with the advised setting" {
@@ -299,7 +353,7 @@ go_on_after_stop() {
 }
 
 @test "3.0.0: a replica protects a plain URL with the two commands that the entry names, and not without either" {
-    needed=$(entry 3.0.0 | grep 'protect a plain URL' | grep -o '`[A-Z]*`' | tr -d '`' | xargs)
+    needed=$(entry 3.0.0 | grep 'waits for the replicas' | grep -o '`[A-Z]*`' | tr -d '`' | xargs)
     [ "$needed" = 'INFO WAIT' ]
     start_replica
     for command in $needed; do
@@ -315,4 +369,15 @@ go_on_after_stop() {
     rig revive "$REPLICA"
     ends 0 $!
     stop_rig
+}
+
+# --- earlier releases ------------------------------------------------------------------------
+
+@test "each commit that upgrading.md names has the version beside it" {
+    page_section docs/upgrading.md 'Get an earlier release' | sed -n 's/^| \([0-9.]*\) | `\(.*\)` |$/\1 \2/p' >releases
+    [ "$(wc -l <releases)" -ge 3 ]
+    history cat-file -e "$LAST^{commit}" || skip 'there is no history of the releases here'
+    while read -r version commit; do
+        history show "$commit:CMakeLists.txt" | grep -F "project(vlock VERSION $version "
+    done <releases
 }
