@@ -101,7 +101,7 @@ is_asked_or_left_alone() { [ -e asked ] || is_over $STEP; }
     prepare_job
     write_makefile
     {
-        recipe 'Stop a GitHub step if the lock is lost' | read_yaml '.[0].run'
+        github_step 'make deploy' | read_yaml '.[0].run'
         recipe 'One lock over several GitHub jobs' | read_yaml '.jobs.deploy.steps[-1].run'
         read_yaml '.jobs.deploy.steps[-1].run' <"$TESTS/../docs/examples/deploy.yml" | sed 's/\${{.*}}/production/'
     } >steps

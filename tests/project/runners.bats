@@ -115,16 +115,17 @@ pass_fence_between_jobs() {
 
 @test "act: a job waits for the lock, alone and in a matrix, and pauses it after a failure" {
     make_project_for act
-    { recipe 'GitHub Actions' && echo '- run: vlock run --owned deploy -- make deploy'; } | in_workflow >$PUSH_WORKFLOW
+    recipe 'GitHub Actions' >$PUSH_WORKFLOW
     take -t 10m deploy
     touch fail-deploy
     start_act
     until_true 30 wait_for_it deploy 1
     gives 0 release --token "$TOKEN" deploy
     runner_fails_and_pauses 'deploy is paused'
-    logged 'make deploy under deploy'
+    logged 'make test' 'make deploy under deploy'
     rm fail-deploy
-    add_matrix job
+    sed -i '/make test/d' $PUSH_WORKFLOW # the jobs of a matrix would run it side by side
+    add_matrix deploy
     sed -i 's/^ *name: deploy/&\n          serial: ${{ github.run_number }}/' $PUSH_WORKFLOW
     start_act
     runner_exits_with 0
@@ -143,7 +144,7 @@ pass_fence_between_jobs() {
     sed -i '/default:/s/${{ job.status }}/success/' source/packaging/github-action/action.yml
     for input in pause-unless-done pause-on-failure; do
         {
-            recipe 'GitHub Actions' | sed "s/pause-unless-done/$input/"
+            github_step github-action | sed "s/pause-unless-done/$input/"
             printf '%s\n' '- {run: exit 1, continue-on-error: true}' '- run: make deploy'
         } | in_workflow >$PUSH_WORKFLOW
         start_act --env GITEA_ACTIONS=true
@@ -159,11 +160,11 @@ pass_fence_between_jobs() {
 @test "act: a job holds two locks by two steps, and a third step for one of them fails at once" {
     make_project_for act
     {
-        for name in database deploy; do recipe 'GitHub Actions' | sed "s/name: deploy/name: $name/; /pause-unless/d"; done
+        for name in database deploy; do github_step github-action | sed "s/name: deploy/name: $name/; /pause-unless/d"; done
         echo '- run: vlock owned database && vlock owned deploy'
         echo '- run: vlock run --owned database -- vlock run --owned deploy -- make one'
         echo '- run: vlock run --reenter deploy -- vlock run --reenter database -- make two'
-        recipe 'GitHub Actions' | sed 's/name: deploy/name: database/'
+        github_step github-action | sed 's/name: deploy/name: database/'
     } | in_workflow >$PUSH_WORKFLOW
     start_act
     runner_exits_with 1 'database is held by this job already' 'database: released' 'deploy: released'
@@ -187,7 +188,7 @@ serve_release() {
 @test "act: the action downloads its release once in a job, and later steps call that vlock" {
     serve_release
     {
-        for name in database deploy; do recipe 'GitHub Actions' | sed "s/name: deploy/name: $name/"; done
+        for name in database deploy; do github_step github-action | sed "s/name: deploy/name: $name/"; done
         echo '- run: case $(command -v vlock) in "$RUNNER_TEMP"/*) ;; *) exit 1 ;; esac'
         echo "- run: rm -r $PWD/served && vlock run --owned deploy -- make deploy"
     } | in_workflow >$PUSH_WORKFLOW
@@ -201,7 +202,7 @@ serve_release() {
 
 @test "act: a truncated, damaged or missing download fails the step, and with the input program the step succeeds" {
     serve_release
-    { recipe 'GitHub Actions' && echo '- run: vlock run --owned deploy -- make deploy'; } | in_workflow >$PUSH_WORKFLOW
+    { github_step github-action && github_step 'make deploy'; } | in_workflow >$PUSH_WORKFLOW
     touch "$TARBALL.cut"
     start_act --env GITHUB_SERVER_URL="$(<url)"
     runner_exits_with 1 'cannot download' "the input 'program'"
