@@ -63,6 +63,27 @@ line_for() {
     not has deploy.log 'make deploy'
 }
 
+@test "a script that detaches itself also deploys if its shell is named, without the execute bit, and with its arguments" {
+    with_programs
+    line=$(line_for 'a webhook')
+    for shell in sh bash; do
+        printf '%s\n' "#!/bin/$shell" "${line/\/bin\/sh//bin/$shell}" 'eval "$(vlock script deploy) exit 1"' \
+            'make "$1" "${BASH_VERSION:+bash}"' 'touch done' >deploy.sh
+        for mode in 755 644; do
+            chmod $mode deploy.sh
+            for script in deploy.sh ./deploy.sh; do
+                observe $shell $script 'a b'
+                [ "$status/$output$stderr" = 0/ ]
+                until_true 30 test -e 'done' -o -s deploy.log
+                not grep . deploy.log
+                gives 0 wait deploy
+                logged "make a b ${shell#sh} under deploy"
+                rm 'done' log
+            done
+        done
+    done
+}
+
 # strace delays each setsid(2), as a busy machine does by chance.
 @test "a script that detaches itself has left its caller's process group when it returns" {
     need_attach
@@ -125,10 +146,10 @@ until [ -s daemon ]; do sleep 0.05; done
 echo $$ >hangs
 exec sleep 600
 SH
-    line=$(recipe 'A job that may hang' | sed -E 's/^([^ ]+ ){5} *//')
+    line=$(tick 'A job that may hang')
     restarts_daemon_and_hangs "$line"
     is_over "$(<daemon)"
-    command=$(sed -n 's/.*drop `--max-runtime` and write `\([^`]*\)`.*/\1/p' "$TESTS/../docs/cron.md" | grep .)
+    command=$(inline_code docs/cron.md 'A job that may hang' '^-- timeout')
     line=${line/ --max-runtime 9m/}
     restarts_daemon_and_hangs "${line%% -- *} $command"
     [ -z "$stderr" ]

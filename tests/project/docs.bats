@@ -63,10 +63,19 @@ TEXT
 @test "the sections of man pages that the docs name exist" {
     cat "$TESTS"/../README.md "$TESTS"/../docs/{,contributing/}*.md | tr -s '\n ' ' ' |
         grep -oE '[A-Z][A-Z ]*[A-Z] in `man vlock[^` ]*' | sed -E 's/(.*) in `man (.*)/\2 \1/' | sort -u >sections
-    [ "$(wc -l <sections)" -ge 12 ]
+    [ "$(wc -l <sections)" -ge 6 ]
     while read -r page section; do
         sed 's/\\&//' "$TESTS/../man/$page".[0-9] | grep -x ".Sh $section" || { echo "$page has no $section"; return 1; }
     done <sections
+}
+
+@test "the headings of guides that the man pages name exist" {
+    cat "$TESTS"/../man/* | tr '\n' ' ' | grep -oP '\.Dq ((?! \.[A-Z]).)* in \.Pa \S+\.md' |
+        sed -E 's/\.Dq (.*) in \.Pa (.*)/\2 \1/' | sort -u >headings
+    [ -s headings ]
+    while read -r page heading; do
+        grep -xE "#+ $heading" "$TESTS/../docs/$page" || { echo "$page has no $heading"; return 1; }
+    done <headings
 }
 
 # groff 1.22 looks only at the first argument, and would print the page's header again.

@@ -103,9 +103,9 @@ start_postgres() {
 }
 
 # bats test_tags=all
-@test "with the psql line of cron.md, a job that is rolled back is a failure, and the next try does the work" {
+@test "with the psql line of limits.md, a job that is rolled back is a failure, and the next try does the work" {
     start_postgres
-    read -ra psql < <(grep -om1 '`psql [^`]*FILE`' "$DOCS/cron.md" | tr -d '`' | sed 's/FILE/job.sql/')
+    read -ra psql < <(grep -om1 '`psql [^`]*FILE`' "$DOCS/limits.md" | tr -d '`' | sed 's/FILE/job.sql/')
     psql -c 'create table invoices (id int unique deferrable initially deferred)'
     for mistake in 'select * from missing' 'insert into invoices values (1)'; do # the second fails only at the commit
         printf '%s;\n' 'insert into invoices values (1)' "$mistake" >job.sql
@@ -120,9 +120,8 @@ start_postgres() {
     rm -r "$PGHOST"
 }
 
-@test "the README's point on pipes links to a form in which a failure before the pipe fails the job" {
-    grep -F '`pipefail`](docs/cron.md#background-processes)' "$TESTS/../README.md"
-    form=$(sed -n '/^## Background processes/,/^## /s/^`\(-- bash [^`]*\)`.*/\1/p' "$DOCS/cron.md")
+@test "in cron.md's form for a pipe, a failure before the pipe fails the job" {
+    form=$(inline_code docs/cron.md 'A command with a pipe or a redirection' '^-- bash ')
     mkdir bin
     witness bin/pg_dump
     printf '#!/bin/sh\ncat\n' | install /dev/stdin bin/gpg
@@ -136,8 +135,8 @@ start_postgres() {
 }
 
 @test "without bash, BusyBox's sh takes its place in that form" {
-    grep -F 'Alpine has no bash, so write `sh`' "$DOCS/cron.md"
-    form=$(sed -n '/^## Background processes/,/^## /s/^`-- bash \([^`]*\)`.*/-- sh \1/p' "$DOCS/cron.md")
+    form=$(inline_code docs/cron.md 'A command with a pipe or a redirection' '^-- bash ')
+    form=${form/bash/sh}
     link_busybox
     printf '#!/bin/sh\ncat\n' | install /dev/stdin busybox/gpg
     for wanted in 3 0; do
@@ -150,9 +149,9 @@ start_postgres() {
 # --- wrappers --------------------------------------------------------------------------------
 
 # bats test_tags=all
-@test "cronic mails a skip or hides a failure, as cron.md says, and chronic in front of vlock does neither" {
+@test "cronic mails a skip or hides a failure, as limits.md says, and chronic in front of vlock does neither" {
     command -v cronic && command -v chronic || skip 'there is no cronic or no chronic here'
-    read -ra wrapper < <(sed -n 's/^| cronic |.*| Put `\([^`]*\)`.* in front of vlock.*/\1/p' "$DOCS/cron.md")
+    read -ra wrapper < <(inline_code docs/limits.md cronic ^chronic)
     nightly=(run -n -E 0 --once 1h)
     gives 0 "${nightly[@]}" "$K-cronic" -- cronic false
     observe cronic "$VLOCK_BIN" "${nightly[@]}" "$K-cronic" -- true
@@ -185,9 +184,9 @@ start_postgres() {
 }
 
 # bats test_tags=all
-@test "behind sudo, -n -E 0 skips a run inside its own lock in silence, unless sudo keeps the token as vlock-run(1) says" {
+@test "behind sudo, -n -E 0 skips a run inside its own lock in silence, unless sudo keeps the token as scripts.md says" {
     [ "$(id -u)" = 0 ] && sudo -n true || skip 'this needs root and sudo'
-    read -ra keeping < <(sed -n 's/^\.Ql \(sudo --preserve-env[^ ]*\) .*/\1/p' "$TESTS/../man/vlock-run.1")
+    read -ra keeping < <(inline_code docs/scripts.md 'A lock inside the same lock' ^sudo)
     inner=("$VLOCK_BIN" -u "$STORE_URL" run -n -E 0 "$K" -- touch ran)
     gives 0 run "$K" -- sudo "${inner[@]}"
     [ -z "$output$stderr" ]

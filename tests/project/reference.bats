@@ -49,11 +49,11 @@ is_current() {
 }
 
 # bats test_tags=same
-@test "the reference explains a lease, and each guide that speaks of one links to that" {
+@test "the reference explains a lease, and each guide that speaks of one defines it or links to that" {
     grep '^- \*\*lease:\*\* .*time to live' "$TESTS/../docs/reference.md"
     for page in "$TESTS"/../README.md "$TESTS"/../docs/*.md; do
         [[ $page != */reference.md ]] || continue
         first=$(grep -m1 -wE 'leases?' "$page") || continue
-        [[ $first == *'reference.md#terms)'* ]] || { echo "$page: $first" && return 1; }
+        [[ $first == *'*lease*'* || $first == *'reference.md#terms)'* ]] || { echo "$page: $first" && return 1; }
     done
 }

@@ -135,6 +135,58 @@ run_cron_job_on() {
     wait "${MACHINE[@]}" || true
 }
 
+# as USER COMMAND...: runs the command with that account on web1, through observe.
+as() {
+    local ns=/proc/${MACHINE[web1]}/ns
+    observe nsenter "--mount=$ns/mnt" "--pid=$ns/pid_for_children" env -i -C / PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
+        runuser -u "$1" -- "${@:2}"
+}
+
+# boot_with_disk: starts web1, with ./disk as its /var/lib, and the accounts shop and ann in the group deploy.
+boot_with_disk() {
+    start_machine web1
+    on_machine web1 sh -ec 'mount --bind /run/test/disk /var/lib; groupadd -og 4242 deploy; usermod -ou 4243 -aG deploy shop
+        useradd -d / -ou 4244 -G deploy ann'
+    recipe 'One machine' | sed 's/^sudo //; s/| sudo /| /; s/GROUP/deploy/' | on_machine web1 bash -e
+}
+
+power_off() {
+    kill -KILL "${MACHINE[web1]}"
+    wait "${MACHINE[web1]}" || true
+    rm -r web1 web1.up
+    unset NETWORK
+}
+
+@test "One machine: the group's accounts share locks and their history, and a job that cleans the directory is stopped" {
+    needs_cron
+    [ -e /etc/valkey/valkey.conf ] || skip "there is no Debian's valkey-server here"
+    grep -qw overlay /proc/filesystems || skip 'there is no overlay file system here'
+    write_machine_script
+    mkdir disk
+    boot_with_disk
+    as shop vlock run --once 1d report -- send-report
+    [ "$status/$stderr" = 0/ ]
+    as shop vlock pause --for 1d deploy
+    for user in ann root; do
+        as $user vlock run -n deploy -- true
+        [ "$status" -eq 75 ]
+    done
+    as nobody vlock run -n report -- true
+    says /var/lib/vlock
+    [ "$status" -ne 0 ]
+
+    power_off
+    boot_with_disk
+    as ann vlock run --once 1d report -- send-report
+    [ "$status/$stderr" = 0/ ]
+    [ "$(wc -l <reports)" -eq 1 ]
+    as ann vlock resume deploy
+    [ "$status" -eq 0 ]
+    as root vlock run -t 3s clean -c 'rm -r /var/lib/vlock/*; exec sleep 600'
+    [ "$status" -eq 79 ]
+    power_off
+}
+
 @test "the ACL user of setup.md has the same permissions as the one in server.md" {
     acl_rules_in() { recipe "$1" | grep -oE ' [+&~][a-z|:*]+' | sort; }
     [ "$(acl_rules_in 'Configure the server' | wc -l)" -ge 25 ]
