@@ -207,6 +207,8 @@ others_wait() {
         cron_runs 0 "$line"
         not grep . mail
         [ "$(wc -l <log)" -eq 1 ]
+        failures=$(sh -c "$(inline_code docs/cron.md 'A job that must not run twice' '^vlock history') --json")
+        [ "$(jq '.events | length' <<<"$failures")" -eq $((wanted != 0)) ]
         ttl_between invoices $((19 * 3600000)) $((20 * 3600000))
         cli pexpire invoices 1 # instead of waiting for the next night
         until_true 30 is_free invoices
@@ -230,6 +232,9 @@ on_host() { cron_runs "$2" "unshare -ru sh -c 'hostname $1 && exec sh -c \"\$0\"
     not grep . mail
     observe sh -c "$(tick 'One alert for all jobs, by mail') --names"
     prints certbot-web2
+    gives 0 run another -- true
+    observe sh -c "$(inline_code docs/cron.md 'A job that each host needs' '^vlock history') --json"
+    [ "$(jq -r '.events[].host' <<<"$output" | xargs)" = 'web3 web2 web1' ]
 }
 
 @test "A job that each host needs: with the advised options it runs while the server is down, and its own locks stay there" {

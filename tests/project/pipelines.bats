@@ -95,7 +95,8 @@ in_folder() {
 
 @test "github: a further step pauses a run's lock with release --pause" {
     job_succeeds true mode=acquire ttl=10m
-    job_succeeds "$(grep -o 'vlock release --pause 1d "$VLOCK_NAME"' "$TESTS/../docs/pauses.md")" mode=check
+    step=$(grep -o 'vlock release --pause 1d "$VLOCK_NAME"' "$TESTS/../docs/ci.md")
+    job_succeeds "$step" mode=check
     gives 75 run -n "$K" -- true
     says 'after a failure'
 }
@@ -287,7 +288,6 @@ has_no_helper_locks() { gives 0 list --names && [[ $output != *vlock-in-use-* &&
         has said 'has expired'
         not has said '`vlock release'
     done
-    has "$TESTS/../docs/ci.md" '`vlock release deploy`'
 }
 
 @test "github: reacquire in a later job sets the lease to the ttl of its check or else of the acquire, and extend adds to it" {
@@ -447,7 +447,7 @@ job_is_refused() {
     command -v actionlint || skip 'there is no actionlint here (packaging/get-actionlint.sh)'
     mkdir -p .git .github/workflows
     cp -r "$TESTS/../packaging/github-action" action
-    recipe 'GitHub Actions' | in_workflow >.github/workflows/step.yml
+    { recipe 'GitHub Actions' && recipe 'Release a GitHub lock early' | sed 's/^/      /'; } >.github/workflows/job.yml
     recipe 'One lock over several GitHub jobs' >.github/workflows/jobs.yml
     cp "$TESTS"/../docs/examples/{push,deploy}.yml .github/workflows
     sed -n '1,/^# The lock/s/^#       //p' action/action.yml | in_workflow >.github/workflows/head.yml
@@ -546,7 +546,7 @@ run_pipeline_job() {
 
 @test "gitlab: a failed step pauses a pipeline's lock with release --pause, and the last job leaves that pause" {
     run_pipeline_job 1 0 lock VLOCK_NAME="$K"
-    advice=$(grep -o '|| { vlock release --pause[^`]*' "$TESTS/../docs/pauses.md")
+    advice=$(grep -o '|| { vlock release --pause[^`]*' "$TESTS/../docs/ci.md")
     write_job_script 1 deploy VLOCK_NAME="$K" -- "vlock run --owned \"\$VLOCK_NAME\" -- false $advice"
     bash_reads 1 script
     run_pipeline_job 1 79 unlock VLOCK_NAME="$K"

@@ -91,7 +91,8 @@ prepare_ci_job() {
     with_programs
     SERVER_PASSWORD=sesame start_server valkey --requirepass sesame
     unset VLOCK_URL
-    export "$(inline_code README.md 'Lock the steps of a CI job' '^VLOCK_.*URL')=valkey://127.0.0.1:$PORT"
+    url=$(inline_code README.md 'Lock the steps of a CI job' '^VLOCK_URL=.*locks.example$')
+    export "${url/locks.example/127.0.0.1:$PORT}"
     export "$(inline_code README.md 'Lock the steps of a CI job' '^VLOCK_.*PASS')=sesame"
     readme_recipe 'Lock the steps of a CI job' | install /dev/stdin job
 }

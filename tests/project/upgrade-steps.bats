@@ -197,12 +197,13 @@ PY
 @test "4.0.0, step 4: the advised stop refuses several holders, and ends each of them with the advised option" {
     with_programs
     stop=$(step 4.0.0 4 | code '^vlock stop')
+    option=$(step 4.0.0 4 | code '^--fence N')
     for label in A B; do enter $label --slots 2 "$K"; done
     observe sh -c "$stop"
     [ "$status" -ne 0 ]
     is_so "$K" '.holders | length == 2'
     for label in A B; do
-        sh -c "$stop $(step 4.0.0 4 | code ^--fence) $(variable $label VLOCK_FENCE)"
+        sh -c "$stop ${option% N} $(variable $label VLOCK_FENCE)"
         goes 79 $label
     done
 }
