@@ -37,7 +37,8 @@ lint_luacheck() {
         cmake -DDIRECTORY=src/store/valkey/scripts -DFORMS=build/lint -P cmake/embed.cmake || return
     luacheck -q --no-color --std lua51 --read-globals redis KEYS ARGV --ignore 211/knows_run 211/GONE 211/GROUP \
         211/STOP 211/now 211/read_record 211/lock_of 211/shares_of 211/group_of 211/free \
-        211/has_no_queue 211/texts_of 211/tell_server 211/young_for -- build/lint
+        211/has_no_queue 211/texts_of 211/tell_server 211/young_for 211/note_user 211/with_user \
+        -- build/lint
 }
 
 # A node that is not Debian's does not look where Debian's eslint has its modules.

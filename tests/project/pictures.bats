@@ -32,10 +32,10 @@ shows_lines() {
         'vlock: deploy: waiting [0-9]+s, 1st of 1, held by ci-3 pid [0-9]+ for .*' \
         '\$ vlock run deploy -- ./deploy.sh' 'vlock: deploy: taken after .*' 'version 2.5 is live'
     shows_lines pictures/list.svg '\$ vlock list' 'NAME +HOLDER .*' 'backup +db-1:.*' \
-        'deploy +ci-3:.* 2 +v2.4' '\$ vlock status deploy' 'deploy: held' ' +1\. +ci-7 pid .*' \
+        'deploy +ci-3:.* 2 +.*: v2.4' '\$ vlock status deploy' 'deploy: held' ' +1\. +ci-7 pid .*' \
         ' +2\. +ci-4 pid .*'
     shows_lines pictures/runs.svg '\$ vlock list --runs.*' 'NAME +STATE .*' \
-        'backup +free +db-1 .* exit 0 .*' 'import +held +web-1 .* 2 *' 'mail +free +web-2 .* exit 3 .*' \
+        'backup +free +db-1 .* exit 0 .*' 'import +held +web-1 .* 2 +[a-z]+' 'mail +free +web-2 .* exit 3 .*' \
         'report +free +web-2 .* stopped(, exit 124)? +- +0 *' 'vacuum +free +db-2 .* died +- +0 *'
     shows_lines pictures/doctor.svg '\$ vlock doctor' 'vlock doctor: valkeys://locks.example.*' \
         'ok +server +Valkey .*' 'warn +persistence .*' ' +do: .*' '[1-9] warnings?, 0 errors'
