@@ -144,6 +144,7 @@ EOF
 a password|note = nightlypassword = hunter2|note = nightly    password = hunter2|log = logpassword = hunter2
 a password|note = nightlyexport VLOCK_PASSWORD=hunter2|note = run ETLVLOCK_PASSWORD=hunter2|NOTE=nightlyPASSWORD=hunter2
 a password|note = nightlyurl = valkey://:hunter2@h|VLOCK_LOG=logVLOCK_URL=valkey://h?password=hunter2
+a password|VLOCK_URL=valkey://h:6379VLOCK_PASSWORD=a@hunter2|VLOCK_URL=unix:///sVLOCK_PASSWORD=a@hunter2
 EOF
 }
 

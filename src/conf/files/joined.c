@@ -54,8 +54,11 @@ static bool is_mentioned(const char *note, const char *key) {
     return strchr("-_", key[-1]) && !text_begins(key, "VLOCK_");
 }
 
-/* Returns true if `key` is a parameter of the URL's query, or stands in its login. */
+/* Returns true if `key` is a parameter of the URL's query, or stands in its login. In vlock's
+ * own variable, an '@' belongs to the joined password. */
 static bool is_part_of_url(const char *url, const char *key) {
+    if (text_begins(key, "VLOCK_"))
+        return false;
     return (key > url && strchr("?&_", key[-1])) || (strstr(url, "://") && strchr(key, '@'));
 }
 
