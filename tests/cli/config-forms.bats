@@ -154,6 +154,7 @@ note = 'needs VLOCK_PASSWORD=...'|note = needs VLOCK_PASSWORD=...|VLOCK_NOTE='ne
 note = 'password = ... is needed'|note = password = ... is needed
 note = 'set PGPASSWORD=a, db-password=b (or "password=c")'|note = set PGPASSWORD=a, db-password=b (or "password=c")
 note = 'see-url=https://h'|note = see-url=https://h
+note = 'see https://h/reset?password=new'|note = see https://h/reset?password=new
 log = 'mypassword=1'|VLOCK_LOG="mypassword=1"
 ttl = 2m|VLOCK_TTL=2m # and set VLOCK_PASSWORD=...
 url = 'valkey://:mypassword=1@h'|url = valkey://:mypassword=1@h
