@@ -126,6 +126,17 @@ has_rolled_back() {
     done
 }
 
+@test "TERM to vlock commits no half of an import whose writer has a child" {
+    echo 'sleep 1000 >/dev/null & echo row; wait' >dump-with-helper
+    for job in 'sh dump-with-helper | sh load.sh' 'timeout 1000 sh dump | sh load.sh'; do
+        echo "$job"
+        importing "$job"
+        kill -TERM "$MAIN"
+        ends 143 "$MAIN"
+        has_rolled_back
+    done
+}
+
 @test "INT to vlock commits no half of an import" {
     importing 'sh dump | sh load'
     kill -INT "$MAIN"

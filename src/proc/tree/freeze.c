@@ -88,7 +88,8 @@ bool tree_thaw_parents(struct tree *tree, int64_t ends_ms) {
         const struct tree_member *member = &tree->members[i];
         struct tree_member *parent = tree_list_find_parent(tree, member);
 
-        if (tree_member_is_living(member) && parent && is_asked_to_end(parent, 0)) {
+        if (tree_member_is_living(member) && parent && parent->has_own_input &&
+            is_asked_to_end(parent, 0)) {
             has_parent = true;
             thaw_member(tree, parent);
         }
