@@ -17,6 +17,7 @@ deploy: held
   since   2020-01-02 03:04:05 UTC (3m10s ago)
   ttl     6m50s left
   fence   1577934245000000
+  user    alice
   note    alice: ...
 $ cat <<EOF
 $ not a command
