@@ -128,7 +128,9 @@ has_rolled_back() {
 
 @test "TERM to vlock commits no half of an import whose writer has a child" {
     echo 'sleep 1000 >/dev/null & echo row; wait' >dump-with-helper
-    for job in 'sh dump-with-helper | sh load.sh' 'timeout 1000 sh dump | sh load.sh'; do
+    : >query
+    for job in 'sh dump-with-helper | sh load.sh' 'timeout 1000 sh dump | sh load.sh' \
+        'timeout 1000 sh dump <query | sh load.sh' 'sh dump | timeout 1000 cat | sh load.sh'; do
         echo "$job"
         importing "$job"
         kill -TERM "$MAIN"

@@ -81,20 +81,18 @@ static void thaw_member(struct tree *tree, struct tree_member *member) {
     send_if_alive(tree, member, SIGCONT);
 }
 
-bool tree_thaw_parents(struct tree *tree, int64_t ends_ms) {
-    bool has_parent = false;
-
-    for (unsigned i = 0; i < tree->count; i++) {
+bool tree_thaw_last_parent(struct tree *tree, int64_t ends_ms) {
+    for (unsigned i = tree->count; i-- > 0;) {
         const struct tree_member *member = &tree->members[i];
         struct tree_member *parent = tree_list_find_parent(tree, member);
 
         if (tree_member_is_living(member) && parent && parent->has_own_input &&
             is_asked_to_end(parent, 0)) {
-            has_parent = true;
             thaw_member(tree, parent);
+            return wait_and_walk(tree, ends_ms);
         }
     }
-    return has_parent && wait_and_walk(tree, ends_ms);
+    return false;
 }
 
 /* Children come first, so that no parent finds its child stopped. Also, the kernel sends SIGHUP to
