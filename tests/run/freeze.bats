@@ -139,6 +139,14 @@ has_rolled_back() {
     done
 }
 
+@test "TERM to vlock commits no half of an import whose output goes to a script with a trap" {
+    echo 'trap "exit 1" TERM; cat >log; :' >log.sh
+    importing 'sh dump | sh load.sh | sh log.sh'
+    kill -TERM "$MAIN"
+    ends 143 "$MAIN"
+    has_rolled_back
+}
+
 @test "INT to vlock commits no half of an import" {
     importing 'sh dump | sh load'
     kill -INT "$MAIN"

@@ -81,18 +81,28 @@ static void thaw_member(struct tree *tree, struct tree_member *member) {
     send_if_alive(tree, member, SIGCONT);
 }
 
-bool tree_thaw_last_parent(struct tree *tree, int64_t ends_ms) {
-    for (unsigned i = tree->count; i-- > 0;) {
+/* Continues the parents that either do or do not catch their signal. Returns true if there are any.
+ */
+static bool thaw_parents(struct tree *tree, bool catches) {
+    bool has_parent = false;
+
+    for (unsigned i = 0; i < tree->count; i++) {
         const struct tree_member *member = &tree->members[i];
         struct tree_member *parent = tree_list_find_parent(tree, member);
 
         if (tree_member_is_living(member) && parent && parent->has_own_input &&
-            is_asked_to_end(parent, 0)) {
+            is_asked_to_end(parent, 0) && ((parent->ending & parent->caught) != 0) == catches) {
+            has_parent = true;
             thaw_member(tree, parent);
-            return wait_and_walk(tree, ends_ms);
         }
     }
-    return false;
+    return has_parent;
+}
+
+/* A parent that catches the signal goes later, because it may kill its child, as timeout(1) does.
+ * The next program would then see the end of its input. */
+bool tree_thaw_parents(struct tree *tree, int64_t ends_ms) {
+    return (thaw_parents(tree, false) || thaw_parents(tree, true)) && wait_and_walk(tree, ends_ms);
 }
 
 /* Children come first, so that no parent finds its child stopped. Also, the kernel sends SIGHUP to
