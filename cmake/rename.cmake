@@ -18,7 +18,7 @@ endif()
 set(sources_root "${CMAKE_BINARY_DIR}/renamed")
 
 # The macros whose text goes into a store, where programs of every name compare it.
-set(stored_texts PAUSING)
+set(stored_texts NOTE_OF_WAITING_PAUSE)
 
 function(rename_sources)
     file(READ "${CMAKE_SOURCE_DIR}/src/conf/options/options.h" commands)
