@@ -119,7 +119,9 @@ local function lock_of(lock)
     end
     -- A caller that holds the lock does not need its own name.
     if (verdict == NO or token == '') and value and lock.is_readable and lock.is_fenced(value) then
-      local user = user_of(lock.keys, lock.grant)
+      local grant_id, fence = lock.grant, lock.last
+      if lock.is_marked(STOP) then grant_id, fence = lock.last_stop() end -- a stop closes the grant
+      local user = fence == lock.last and user_of(lock.keys, grant_id)
       if user then tell('user', user) end
     end
     if lock.terms.run then tell('run', server_run()) end
