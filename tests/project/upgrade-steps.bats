@@ -354,7 +354,7 @@ go_on_after_stop() {
 }
 
 @test "3.0.0: a replica protects a plain URL with the two commands that the entry names, and not without either" {
-    needed=$(entry 3.0.0 | grep 'waits for the replicas' | grep -o '`[A-Z]*`' | tr -d '`' | xargs)
+    needed=$(entry 3.0.0 | grep 'until the replicas have each lock' | grep -o '`[A-Z]*`' | tr -d '`' | xargs)
     [ "$needed" = 'INFO WAIT' ]
     start_replica
     for command in $needed; do
