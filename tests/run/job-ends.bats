@@ -226,6 +226,7 @@ setsid work leader </dev/null >log 2>&1 &
 nohup work nohup >log 2>&1 &
 vlock acquire -t 10m --keep-alive=$$ "$K-inner" >/dev/null
 until [ -s forked.pid ] && [ -s leader.pid ] && [ -s nohup.pid ]; do sleep 0.02; done
+sleep 0.02 # a process that starts in the clock tick of a signal counts as a trap's
 work tool
 SH
 }
@@ -234,6 +235,7 @@ SH
     supervised "$VLOCK_BIN" run "$K" -- sh -c 'for i in 1 2 3 4; do (sleep 1000 &); done
         setsid -f work daemon </dev/null >log 2>&1; work tool'
     until_true 30 test -s daemon.pid -a -s tool.pid
+    pause 0.02 # lets the daemon's clock tick pass
     gives 0 stop --yes "$K"
     ends 79 "$MAIN"
     has err "the stop has also ended work (pid $(<daemon.pid))"
