@@ -47,21 +47,21 @@ start_replica() {
     gives 0 run -w 10m "$K" -- true
 }
 
-# --- the newest release ----------------------------------------------------------------------
+# --- 4.1.0 -----------------------------------------------------------------------------------
 
-# newest_step: prints the text at the top of the changelog's first entry, which has its one upgrade step.
-newest_step() { entry Unreleased | sed '/^### /q'; }
+# only_step: prints the text at the top of the entry, which has its one upgrade step.
+only_step() { entry 4.1.0 | sed '/^### /q'; }
 
-@test "Unreleased: a script with its own store exits with 78 under a run, and each advised option chooses one store" {
+@test "4.1.0: a script with its own store exits with 78 under a run, and each advised option chooses one store" {
     with_programs
     team=$VLOCK_URL own=local:$PWD/locks
     unset VLOCK_URL
     printf '%s\n' "url = $team" '[profile own]' "url = $own" | install -Dm 600 /dev/stdin .config/vlock/vlock.conf
     install -m 600 /dev/stdin own.conf <<<"url = $own"
-    hide=$(newest_step | code ^--hide)
-    name_store=$(newest_step | code '^-u ')
-    for choice in "vlock $(newest_step | code '^--config') own.conf" "$(newest_step | code _CONFIG)=own.conf vlock" \
-        "$(newest_step | code _PROFILE)=own vlock"; do
+    hide=$(only_step | code ^--hide)
+    name_store=$(only_step | code '^-u ')
+    for choice in "vlock $(only_step | code '^--config') own.conf" "$(only_step | code _CONFIG)=own.conf vlock" \
+        "$(only_step | code _PROFILE)=own vlock"; do
         echo "$choice run -n $K -- sh -c 'for url; do vlock -u \$url locked $K && echo \$url; done; :' - $team $own" >script
         observe sh script
         prints "$own"
