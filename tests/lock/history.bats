@@ -147,7 +147,7 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     done
     for n in {1..24}; do "$VLOCK_BIN" run --note "$n" "$K" -- true; done
     events_are run:{24..5} run:bad{12..3}
-    history_json_has '.dropped == 8 and [.events[19:][].dropped] == [5, 0, 0, 1, 0, 0, 1, 0, 0, 1, 0]'
+    history_json_has '.dropped == 5 and [.events[19:][].dropped] == [5, 0, 0, 1, 0, 0, 1, 0, 0, 1, 0]'
     gives 0 history "$K"
     [ "${lines[21]}" = '  (5 more, which the store has dropped, since the last failure)' ]
     [ "${lines[25]}" = '  (1 more, which the store has dropped)' ]

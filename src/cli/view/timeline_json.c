@@ -32,12 +32,16 @@ static void print_event(FILE *to, const char *name, const struct event *event) {
     putc('}', to);
 }
 
+/* Counts the events that are missing since the last failure. */
 static uint64_t count_dropped(const struct timeline *timeline) {
     struct event event;
     uint64_t dropped = 0;
 
-    for (size_t i = 0; i < timeline->count; i++)
-        dropped += timeline_unpack(&timeline->rows[i], &event)->dropped;
+    for (size_t i = 0; i < timeline->count; i++) {
+        if (event_is_failure(timeline_unpack(&timeline->rows[i], &event)))
+            break;
+        dropped += event.dropped;
+    }
     return dropped;
 }
 
