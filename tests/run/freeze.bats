@@ -130,7 +130,8 @@ has_rolled_back() {
     echo 'sleep 1000 >/dev/null & echo row; wait' >dump-with-helper
     : >query
     for job in 'sh dump-with-helper | sh load.sh' 'timeout 1000 sh dump | sh load.sh' \
-        'timeout 1000 sh dump <query | sh load.sh' 'sh dump | timeout 1000 cat | sh load.sh'; do
+        'timeout 1000 sh dump <query | sh load.sh' 'sh dump | timeout 1000 cat | sh load.sh' \
+        'sh dump-with-helper <query | timeout 1000 sh load'; do
         echo "$job"
         importing "$job"
         kill -TERM "$MAIN"

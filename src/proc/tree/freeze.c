@@ -81,28 +81,26 @@ static void thaw_member(struct tree *tree, struct tree_member *member) {
     send_if_alive(tree, member, SIGCONT);
 }
 
-/* Continues the parents that either do or do not catch their signal. Returns true if there are any.
- */
-static bool thaw_parents(struct tree *tree, bool catches) {
+/* The end of a pipeline goes first, because an earlier parent may be the writer. One that catches
+ * the signal holds up the earlier ones only once: it may kill its child at once, as timeout(1)
+ * does, or live on. */
+bool tree_thaw_parents(struct tree *tree, int64_t ends_ms) {
     bool has_parent = false;
 
-    for (unsigned i = 0; i < tree->count; i++) {
+    for (unsigned i = tree->count; i-- > 0;) {
         const struct tree_member *member = &tree->members[i];
         struct tree_member *parent = tree_list_find_parent(tree, member);
 
-        if (tree_member_is_living(member) && parent && parent->has_own_input &&
-            is_asked_to_end(parent, 0) && ((parent->ending & parent->caught) != 0) == catches) {
-            has_parent = true;
+        if (!tree_member_is_living(member) || !parent || !parent->has_own_input ||
+            !is_asked_to_end(parent, 0))
+            continue;
+        has_parent = true;
+        if (parent->freeze == TREE_FROZEN || !(parent->ending & parent->caught)) {
             thaw_member(tree, parent);
+            break;
         }
     }
-    return has_parent;
-}
-
-/* A parent that catches the signal goes later, because it may kill its child, as timeout(1) does.
- * The next program would then see the end of its input. */
-bool tree_thaw_parents(struct tree *tree, int64_t ends_ms) {
-    return (thaw_parents(tree, false) || thaw_parents(tree, true)) && wait_and_walk(tree, ends_ms);
+    return has_parent && wait_and_walk(tree, ends_ms);
 }
 
 /* Children come first, so that no parent finds its child stopped. Also, the kernel sends SIGHUP to
