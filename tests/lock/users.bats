@@ -202,3 +202,19 @@ TABLE
     until_true 30 shows "$K" ".holder | .note == \"third\" and .user == \"$ME\""
     let_waiters_finish
 }
+
+# bats test_tags=same,server
+@test "a client that hands an expired lock to a waiter is not told that the earlier holder's user has it" {
+    [ "$STORE" = valkey ] || skip 'one server is enough for this script'
+    as_user alice
+    ./alice.sh acquire -t 10m --note first "$K" >/dev/null
+    queue_up "$VLOCK_BIN" --note second
+    waiter=$(pgrep -P "${WAITERS[0]}" -x lock-guard) || waiter=${WAITERS[0]}
+    freeze "$waiter"
+    cli del "$K"
+    gives 75 acquire -n -t 1m "$K"
+    says 'second)'
+    hides alice
+    kill -CONT "$waiter"
+    let_waiters_finish
+}

@@ -19,6 +19,7 @@ end
 -- again.
 local function lock_of(lock)
   local name, left, bits = lock.keys.lock, nil, 0
+  local fence_of_grant = lock.last -- a hand-off changes `last`, but not `grant`
   -- The term beyond=MS stands in for the fence hash of an armed grant while a slot moves.
   local beyond = tonumber(lock.terms.beyond or 0)
 
@@ -119,7 +120,7 @@ local function lock_of(lock)
     end
     -- A caller that holds the lock does not need its own name.
     if (verdict == NO or token == '') and value and lock.is_readable and lock.is_fenced(value) then
-      local grant_id, fence = lock.grant, lock.last
+      local grant_id, fence = lock.grant, fence_of_grant
       if lock.is_marked(STOP) then grant_id, fence = lock.last_stop() end -- a stop closes the grant
       local user = fence == lock.last and user_of(lock.keys, grant_id)
       if user then tell('user', user) end
