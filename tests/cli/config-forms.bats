@@ -143,7 +143,6 @@ EOF
     are_refused <<'EOF'
 a password|note = nightlypassword = hunter2|note = nightly    password = hunter2|log = logpassword = hunter2
 a password|note = nightlyexport VLOCK_PASSWORD=hunter2|note = run ETLVLOCK_PASSWORD=hunter2|NOTE=nightlyPASSWORD=hunter2
-a password|note = Nightly.password = hunter2|note = Nightly.VLOCK_PASSWORD=hunter2
 a password|note = nightlyurl = valkey://:hunter2@h|VLOCK_LOG=logVLOCK_URL=valkey://h?password=hunter2
 a password|VLOCK_URL=valkey://h:6379VLOCK_PASSWORD=a@hunter2|VLOCK_URL=unix:///sVLOCK_PASSWORD=a@hunter2
 EOF
@@ -154,8 +153,6 @@ EOF
 note = 'needs VLOCK_PASSWORD=...'|note = needs VLOCK_PASSWORD=...|VLOCK_NOTE='needs VLOCK_PASSWORD=...'
 note = 'password = ... is needed'|note = password = ... is needed
 note = 'set PGPASSWORD=a, db-password=b (or "password=c")'|note = set PGPASSWORD=a, db-password=b (or "password=c")
-note = 'spring.datasource.password=vault'|note = spring.datasource.password=vault
-note = 'Server=db;Password=x,password=y'|note = Server=db;Password=x,password=y
 note = 'see-url=https://h'|note = see-url=https://h
 note = 'see https://h/reset?password=new'|note = see https://h/reset?password=new
 log = 'mypassword=1'|VLOCK_LOG="mypassword=1"

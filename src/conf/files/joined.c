@@ -41,10 +41,9 @@ static const char *find_secret_key(const char *value, const char *equals) {
 }
 
 /* Returns true if a note speaks of `key`: the key is a word of its own after a single space, a
- * parameter of a link, or the end of another program's key, such as db.password or PGPASSWORD. */
+ * parameter of a link, or the end of another program's key, such as db-password or PGPASSWORD. */
 static bool is_mentioned(const char *note, const char *key) {
     const char *word = back_over_chars(note, key, "([\"'`");
-    bool has_no_space = key[strcspn(key, "= \t")] == '=';
 
     if (word == note)
         return true;
@@ -52,7 +51,7 @@ static bool is_mentioned(const char *note, const char *key) {
         return back_over_chars(note, word, " \t") == word - 1;
     if (text_begins(key, "PASSWORD") && key[-1] >= 'A' && key[-1] <= 'Z')
         return true;
-    return strchr(has_no_space ? "-_.,;?&" : "-_", key[-1]) && !text_begins(key, "VLOCK_");
+    return strchr(strstr(note, "://") ? "-_?&" : "-_", key[-1]) && !text_begins(key, "VLOCK_");
 }
 
 /* Returns true if `key` is a parameter of the URL's query, or stands in its login. In vlock's
