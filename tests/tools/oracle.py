@@ -764,7 +764,9 @@ class Episode:
             waiter.superseded_by = client
         self.model.queue = [waiter for waiter in self.model.queue if waiter not in earlier]
         preempts = arrives and "preempts" in client.options and holder
-        if preempts and "preempts" in holder.options and not holder.has_result and not holder.has_same_serial(client):
+        # `forget` removes the holder's serial.
+        is_same_build = preempts and holder is self.history.last_latest_holder and holder.has_same_serial(client)
+        if preempts and "preempts" in holder.options and not holder.has_result and not is_same_build:
             self.coverage["preempted"] += 1
             holder.armed_pause = None
             self.mark_stopped(holder, client)
