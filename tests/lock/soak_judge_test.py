@@ -580,6 +580,10 @@ class JudgeTest(unittest.TestCase):
         self.assert_finds(None, Call("status", "a", 1, 7, 69), (1, 6.5))
         for effect in DISCONNECT, UNRESPONSIVE, NO_REPLICA:
             self.assert_finds("failures", call("status", 1, 69), fault(effect, 0, 2))
+        for said_at, finding in (1.1, None), (4, "failures"):  # the second lock takes until 4
+            resume = Call("resume", "a", 1, 4, 69, names=("a", "b"), said_at=said_at)
+            self.assert_finds(finding, resume, fault(OUTAGE, 0, 2))
+        self.assert_finds("failures", Call("resume", "a", 1, 4, 69, names=("a", "b"), said_at=1.1), fault(OUTAGE, 2, 5))
         stop = Call("stop", "a", 1, 3.05, 69)
         self.assert_finds(None, stop, fault(UNRESPONSIVE, 2, 4))
         self.assert_finds("failures", stop, fault(UNRESPONSIVE, 0, 1.2))

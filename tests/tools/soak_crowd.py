@@ -160,6 +160,8 @@ class Client:
                 answer = json.loads(line)
             else:
                 entry.said += line + "\n"
+                if isinstance(entry, Call):
+                    entry.said_at = now()
         entry.status = child.finish()
         return answer
 

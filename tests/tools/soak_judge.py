@@ -788,6 +788,9 @@ class Judge:
         was left for a request. A stall, an unresponsive server or a broken connection counts only if the client used up
         its timeout. No client may give up before its -w has run out, except `vlock stop`, whose -w starts after its
         request."""
+        if isinstance(entry, Call) and len(entry.names) > 1 and entry.said_at:
+            # A pause or resume reports a lock that has failed at once, and goes on with the others.
+            entry = dataclasses.replace(entry, ended=entry.said_at)
         names, wait = [entry.name] if isinstance(entry, Call) else entry.names, entry.wait
         limit, needed = wait if 0 < wait < math.inf else REPLY_TIMEOUT, self.request_time(True)
         earliest = STOP_WAIT if getattr(entry, "verb", None) == "stop" else limit

@@ -67,6 +67,7 @@ class Call:
     ended: float = math.inf
     status: int = None    # the exit status, or None if the command hung
     said: str = ""        # the warnings and errors that it printed
+    said_at: float = None  # when it printed the last of them
     fence: int = None     # the fencing token of the grant that it acts on
     holders: tuple = ()   # from `vlock status`: the fencing tokens of the holders
     waiters: tuple = ()   # from `vlock status`: the --note of each waiter, in queue order
