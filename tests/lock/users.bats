@@ -185,7 +185,7 @@ TABLE
     let_waiters_finish
 }
 
-@test "the last release reads the same notes, passes a user on in a hand-off, and gets no other holder's user" {
+@test "the last release reads the same notes and users, and passes a user on in a hand-off" {
     use_release "$LAST"
     as_user alice
     VLOCK_BIN=$OLD as_user old
@@ -193,10 +193,10 @@ TABLE
     queue_up ./old.sh --note 'bob: second'
     queue_up "$VLOCK_BIN" --note third
     VLOCK_BIN=$OLD is_so "$K" '[.holder, .waiters[] | .note] == ["first", "bob: second", "third"]'
-    is_so "$K" "[.holder, .waiters[] | .user] == [\"alice\", null, \"$ME\"]"
+    is_so "$K" "[.holder, .waiters[] | .user] == [\"alice\", \"old\", \"$ME\"]"
     "$OLD" release --token "$token" "$K"
     until_true 30 shows "$K" '.holder.note == "bob: second"'
-    is_so "$K" '.holder.user == null'
+    is_so "$K" '.holder.user == "old"'
     kill "${WAITERS[0]}"
     unset 'WAITERS[0]'
     until_true 30 shows "$K" ".holder | .note == \"third\" and .user == \"$ME\""
