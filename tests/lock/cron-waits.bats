@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# A planned wait prints nothing under cron, which would mail it. project/cron.bats has real crons.
+# A planned wait prints nothing under cron, which would mail it. project/crontab-under-cron.bats has real crons.
 # also on: valkey quorum
 # shellcheck disable=SC2016 # an inner shell expands the quoted code
 

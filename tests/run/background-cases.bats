@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Work in another session, a job's own signals, and helpers: the cases beside the table of kinds.bats.
+# Work in another session, a job's own signals, and helpers: the cases beside the table of background-kinds.bats.
 # also on: valkey
 # shellcheck disable=SC2016 # an inner shell expands the quoted code
 

@@ -56,14 +56,14 @@ SUITES = [
     (r"conf/(login|connect)", "nested-logins nested-own-login topology-settings logins stalled-replicas slow-names"),
     (r"conf/", "nested-logins nested-own-login no-store topology-settings logins config map"),
     (r"session/", "session-steps wait-free wait-free@valkey session-grace session session-faults stalled-replicas"),
-    (r"keeper/", "keeper-ends keeper-stop step-release keepalive unless-done stopped slow-names"),
+    (r"keeper/", "keeper-ends keeper-stop step-release keepalive unless-done holders-after-stop slow-names"),
     (r"proc/cron|acquire/(progress|wait)", "cron-waits progress"),
     (r"proc/tree|supervise/(background|treatment)",
-     "background-cases kinds background daemons wait-children supervise-tree namesake no-proc unkillable"),
+     "background-cases background-kinds background daemons wait-children supervise-tree namesake no-proc unkillable"),
     (r"proc/(guard|child)|supervise/relay",
      "background-cases cancel background signals shell-signals supervise-signals early-signals crash guard terminal"),
-    (r"supervise/(loss|stop)", "background-cases background supervise-lost supervise-limits if-taken stopped "
-                               "double-faults one-result partial-release unkillable"),
+    (r"supervise/(loss|stop)", "background-cases background supervise-lost supervise-limits if-taken "
+                               "holders-after-stop double-faults one-result partial-release unkillable"),
     (r"supervise/step_", "step-release script-ends cancel reenter owned background-cases"),
     (r"cli/run/(acquire|prepare|start)", "step-terms repeated-options token-rules owned reenter late-runs "
                                          "private-directory step-release periods background"),
@@ -73,8 +73,8 @@ SUITES = [
      "background-cases background cancel daemons wait-children step-release one-result reenter run crash "
      "repeated-options unless-done local-reboot signals supervise-tree supervise-lost"),
     (r"wire/", "calls@valkey protocol logins slow-names tls dialects"),
-    (r"store/local/directory", "private-directory local-space hosts contract"),
-    (r"store/local/", "local-reboot local-stamps local-serial local-machines local-space hosts contract pause"),
+    (r"store/local/directory", "private-directory local-space cloned-hosts contract"),
+    (r"store/local/", "local-reboot local-stamps local-serial local-machines local-space cloned-hosts contract pause"),
     (r"store/quorum/|(register|member|copy)\.lua", "quorum-rules contract@quorum quorum repair"),
     (r"(peek|queue|waiters)\.lua", "waiter-entries group-views@valkey formats contract@valkey wakeup"),
     (r"(history|latest|reclaim)\.lua", "serial-lifetime reclaim history@valkey forget@valkey preempt"),
@@ -83,7 +83,7 @@ SUITES = [
     (r"(state|lock|prelude|confirm)\.lua", "contract@valkey serial-lifetime plain-replicas formats outages failovers"),
     (r"losses\.lua", "losses"),
     (r"store/valkey/.*(barrier|replica|sentinel|primary)",
-     "plain-replicas stalled-replicas replicas demoted-primary sentinel failovers"),
+     "plain-replicas stalled-replicas min-replicas demoted-primary sentinel failovers"),
     (r"store/valkey/", "contract@valkey serial-lifetime stalled-replicas troubled-hosts refusing-nodes "
                        "endless-hand-off sentinel-grace reclaim history@valkey"),
     (r"", "contract contract@valkey progress why-not notes local-reboot run"),

@@ -1,5 +1,5 @@
-/* treatment_test.c - what each kind of process gets, with the program that needs it. kinds.bats
- * runs real programs through each cell of the table in docs/limits.md. */
+/* treatment_test.c - what each kind of process gets, with the program that needs it.
+ * background-kinds.bats runs real programs through each cell of the table in docs/limits.md. */
 #include "supervise/treatment.h"
 
 #include "check.h"

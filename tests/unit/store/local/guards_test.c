@@ -1,5 +1,5 @@
 /* guards_test.c - a request may change a local lock only with the right token, id and fencing
- * token. Each is tested separately. server/guards.bats tests the same on a server. */
+ * token. Each is tested separately. server/write-checks.bats tests the same on a server. */
 #include "store/local/local.h"
 
 enum { SHORT_MS = 600000, LONG_MS = 3600000, EXCLUSIVE = 0, SLOTS = 3 };
