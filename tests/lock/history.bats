@@ -67,6 +67,30 @@ events_are() {
     events_are pause:longer pause:build acquire:build
 }
 
+@test "a lock that its keeper has released reads 'released at exit', which is no failure" {
+    for ending in released exited signalled shared failed; do
+        background sleep 1000
+        owner=$!
+        form=()
+        [ $ending != shared ] || form=(--shared)
+        gives 0 acquire "${form[@]}" --keep-alive=$owner --note $ending --token-file token "$K"
+        case $ending in
+        released) gives 0 release --token-file token "$K" ;;
+        signalled) kill "$(keepers_of $owner)" && await_keepers ;;
+        failed) gives 2 run --token-file token "$K" -c 'exit 2' ;;
+        esac
+        kill $owner
+        await_keepers
+    done
+    events_are acquire:{failed,shared,signalled,exited,released}
+    history_json_has '[.events[].released_at_exit] == [true, true, true, true, false] and all(.events[]; .outcome == null)'
+    gives 0 history "$K"
+    [[ ${lines[1]} == *' released, step exit 2 '* && ${lines[5]} != *' at exit '* ]]
+    for row in 2 3 4; do [[ ${lines[row]} == *' released at exit '* ]]; done
+    gives 0 history --failed --json "$K"
+    jq -e '[.events[].note] == ["failed"]' <<<"$output"
+}
+
 @test "history has one 'died' event for a dead holder, before and after the next grant" {
     for form in --slots=1 --shared; do
         take $form --note gone -t 1h "$K"

@@ -44,7 +44,7 @@ static void format_result(char text[CELL_BYTES], const struct event *event) {
     if (*event->of.outcome)
         last_result_format_end(end, &event->of);
     else if (event->kind == EVENT_ACQUIRE)
-        stpcpy(end, "released");
+        stpcpy(end, event->is_by_keeper && !event->step_status ? "released at exit" : "released");
     if (event->step_status)
         last_result_format_step(text, end, event->step_status);
     else

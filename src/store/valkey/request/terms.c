@@ -122,6 +122,7 @@ void valkey_write_request_named_args(const struct valkey_lock *lock, struct term
     add_flag_if(terms, "skip", script == LUA_WITHDRAW && request->job.skips);
     add_flag_if(terms, "ends",
                 (script == LUA_RELEASE || request->job.pause) && request->job.ends_stop);
+    add_flag_if(terms, "keeper", script == LUA_RELEASE && request->job.is_keeper);
     add_flag_if(terms, "history", script == LUA_PEEK && request->peek.history);
     if (script == LUA_PEEK && request->peek.events)
         add_named_arg(terms, "events", "", request->peek.events->only_if_failed ? "failed" : "all");
