@@ -196,6 +196,21 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     history_json_has "[.events[].status] == [range(30) | if . < 20 then 0 else 1 end] and all(.events[]; .note == \"$note\")"
 }
 
+@test "runs that --preempt has replaced read 'superseded', and push no failure out of the history" {
+    enter stopped --preempt --note stopped "$K"
+    gives 0 stop --yes "$K"
+    goes 79 stopped
+    for n in {1..10}; do enter "$n" --preempt "$K"; done
+    gives 0 run --preempt "$K" -- true
+    goes 79 {1..10}
+    history_json_has ".events[2] | [.event, .user, .outcome, .status, .superseded] == [\"run\", \$user, \"lost\", null, true]"
+    gives 0 history "$K"
+    [[ ${lines[3]} == *' superseded '* ]]
+    for _ in {1..20}; do "$VLOCK_BIN" run "$K" -- true; done
+    gives 0 history --failed --json "$K"
+    jq -e '[.events[] | .note, .outcome, .superseded] == ["stopped", "lost", false]' <<<"$output"
+}
+
 @test "the death of a holder is kept as the last failure after more than 20 successes" {
     for form in --slots=1 --shared; do
         take $form --note gone -t 1h "$K"

@@ -153,11 +153,12 @@ static void print_events(void) {
     for (unsigned i = 0; i < events.count; i++) {
         const struct event *event = &events.all[i];
 
-        printf("%s[\"%s\",%" PRIu64 ",\"%s\",%d,\"%s\",%" PRIu64 ",\"%s\",%" PRId64 ",%d,%" PRIu64
-               "]",
+        printf("%s[\"%s\",%" PRIu64 ",\"%s\",%d,\"%s\",%" PRIu64 ",\"%s\",%" PRId64
+               ",%d,%d,%" PRIu64 "]",
                i ? "," : "", event_words[event->kind], event->of.fence, event->of.who,
                event->of.status, event->of.outcome, event->unseen, event->user,
-               event->of.started_ms + event->of.duration_ms, event->step_status, event->dropped);
+               event->of.started_ms + event->of.duration_ms, event->step_status,
+               event->is_superseded, event->dropped);
     }
     printf("]");
 }

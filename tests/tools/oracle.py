@@ -168,7 +168,7 @@ class LockModel:
 
 class EventsModel:
     """What `vlock history` must show. An event is a list, as asker.c prints it."""
-    KIND, FENCE, WHO, STATUS, OUTCOME, UNSEEN, USER, ENDED, STEP = range(9)
+    KIND, FENCE, WHO, STATUS, OUTCOME, UNSEEN, USER, ENDED, STEP, SUPERSEDED = range(10)
 
     def __init__(self):
         self.reported, self.new, self.unseen = [], [], 0  # the oldest first
@@ -176,9 +176,9 @@ class EventsModel:
         self.may_have_user = set()
         self.step_statuses = {}  # of the last failed step, by the fence of its grant
 
-    def add(self, kind, fence, name, user=OWN_USER, status=-1, outcome=""):
+    def add(self, kind, fence, name, user=OWN_USER, status=-1, outcome="", superseded=False):
         step = self.step_statuses.get(fence, 0) if kind in ("acquire", "died") else 0
-        self.new.append([kind, fence, name, status, outcome, 0, user, ExpectedTime(), step])
+        self.new.append([kind, fence, name, status, outcome, 0, user, ExpectedTime(), step, int(superseded)])
 
     def record_death(self, client):
         self.add("died", client.fence, client.name, "")
@@ -191,6 +191,8 @@ class EventsModel:
                 event[self.USER] = OWN_USER
 
     def is_failure(self, event):
+        if event[self.SUPERSEDED]:
+            return False
         return event[self.KIND] == "died" or event[self.STEP] or event[self.OUTCOME] and (
             event[self.STATUS], event[self.OUTCOME]) != (0, "done")
 
@@ -231,12 +233,12 @@ class HistoryModel:
         self.failed_step = None  # the holder under which a step has failed last
         self.events = EventsModel()
 
-    def record_result(self, client, status, outcome, by=""):
+    def record_result(self, client, status, outcome, by="", superseded=False):
         if not client.has_result:
             client.has_result = True
             self.last, self.ended = [status, outcome, client.fence, client.name, by, client.since], ExpectedTime()
             self.unrecorded, self.dead = [], None
-            self.events.add("run", client.fence, client.name, "" if by else OWN_USER, status, outcome)
+            self.events.add("run", client.fence, client.name, "" if by else OWN_USER, status, outcome, superseded)
             if (status, outcome) == (0, "done"):
                 self.successes.append(client)
             if (status, outcome) == (0, "done") and "once_ms" in client.options:
@@ -781,7 +783,7 @@ class Episode:
 
     def mark_stopped(self, client, by):
         client.stopped, client.stopper = True, by
-        self.history.record_result(client, -1, "lost", by.name)
+        self.history.record_result(client, -1, "lost", by.name, superseded=by is not self.operator)
         self.record_event("stop", client, by)
 
     def step_stop(self):

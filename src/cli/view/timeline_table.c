@@ -41,7 +41,9 @@ struct table_view {
 static void format_result(char text[CELL_BYTES], const struct event *event) {
     char end[LAST_RESULT_END_BYTES] = "";
 
-    if (*event->of.outcome)
+    if (event->is_superseded)
+        stpcpy(end, "superseded");
+    else if (*event->of.outcome)
         last_result_format_end(end, &event->of);
     else if (event->kind == EVENT_ACQUIRE)
         stpcpy(end, event->is_by_keeper && !event->step_status ? "released at exit" : "released");
