@@ -26,7 +26,7 @@ struct free_wait {
     uint64_t fence;    /* the last fence at that time */
 };
 
-enum free_wait_step {
+enum free_wait_move {
     FREE_WAIT_FREE,
     FREE_WAIT_UNKNOWN, /* free, and the store has never seen the lock */
     FREE_WAIT_CONFIRM, /* no holder, but the lock may not be free: ask again now */
@@ -42,10 +42,10 @@ void free_wait_fill_request(const struct free_wait *wait, const char *name,
 
 /* Takes the answer to `request`, and returns what to do. If the lock has no holder but is not free,
  * sets answer->kept, and answer->ttl_ms to what is left of a grace period, if there is one. */
-enum free_wait_step free_wait_on_answer(struct free_wait *wait, const struct request *request,
+enum free_wait_move free_wait_on_answer(struct free_wait *wait, const struct request *request,
                                         struct answer *answer, int64_t now_ms);
 
-enum locked_step {
+enum locked_move {
     LOCKED_YES,
     LOCKED_NO,
     LOCKED_RESEND, /* send the next request now */
@@ -54,7 +54,7 @@ enum locked_step {
 
 /* The same for `locked`, whose `wait` must begin with `is_known`. A lock without a holder is polled
  * until a waiter has got it, or the waiters count as frozen. A grace period is not waited for. */
-enum locked_step free_wait_on_locked_answer(struct free_wait *wait, const struct request *request,
+enum locked_move free_wait_on_locked_answer(struct free_wait *wait, const struct request *request,
                                             struct answer *answer, int64_t now_ms);
 
 #endif

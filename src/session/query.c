@@ -224,7 +224,7 @@ static bool answer_busy_on_timeout(struct session *s, struct query *query) {
 /* Continues a wait whose lock is busy: arranges a wake-up near the deadline and, if no other wait
  * for this lock does so, subscribes to notifications or polls. */
 static void schedule_next_wait_check(struct session *s, struct query *query,
-                                     const struct answer *found, enum free_wait_step step) {
+                                     const struct answer *found, enum free_wait_move move) {
     int64_t wake_ms;
 
     if (!query->replied) {
@@ -235,10 +235,10 @@ static void schedule_next_wait_check(struct session *s, struct query *query,
     query->held_ms = clock_now_ms();
     task_record_holder(query->task, found);
     wake_ms = fsm_last_poll_ms(query->task->deadline_ms, query->held_ms);
-    if (query->listens && step == FREE_WAIT_POLL)
+    if (query->listens && move == FREE_WAIT_POLL)
         wake_ms = clock_earlier(wake_ms, query->held_ms + FREE_WAIT_POLL_MS);
     store_wake_at(query->lock.at, wake_ms);
-    if (step == FREE_WAIT_POLL)
+    if (move == FREE_WAIT_POLL)
         return;
     if (query->request.waits)
         store_listen(query->lock.at, &query->request);
@@ -259,22 +259,22 @@ static void answer_all_waiters_free(struct session *s, struct query *query,
 static void on_wait_reply(struct session *s, struct query *query, struct answer found) {
     struct task *task = query->task;
     int64_t now_ms = clock_now_ms();
-    enum free_wait_step step = free_wait_on_answer(&query->state, &query->request, &found, now_ms);
+    enum free_wait_move move = free_wait_on_answer(&query->state, &query->request, &found, now_ms);
     struct error why;
 
-    if (step == FREE_WAIT_FREE) {
+    if (move == FREE_WAIT_FREE) {
         answer_all_waiters_free(s, query, &found);
-    } else if (step == FREE_WAIT_UNKNOWN) {
+    } else if (move == FREE_WAIT_UNKNOWN) {
         refuse_pattern_or_list(task->name, false, &why);
         free_query(s, query);
         task_answer_error(s, task, &why);
-    } else if (step == FREE_WAIT_CONFIRM) {
+    } else if (move == FREE_WAIT_CONFIRM) {
         send_query(s, query);
     } else if (now_ms >= task->deadline_ms ||
                inherited_is_enclosing_run(task->name, found.holder)) {
         answer_query(s, query, EXIT_BUSY, "busy", &found);
     } else if (s->stage == SESSION_OPEN) {
-        schedule_next_wait_check(s, query, &found, step);
+        schedule_next_wait_check(s, query, &found, move);
     } else {
         query_abort(s, task, EXIT_BUSY, "ending");
     }
@@ -282,14 +282,14 @@ static void on_wait_reply(struct session *s, struct query *query, struct answer 
 
 static void on_locked_reply(struct session *s, struct query *query, struct answer found) {
     int64_t now_ms = clock_now_ms(), poll_ms = now_ms + FREE_WAIT_POLL_MS;
-    enum locked_step step =
+    enum locked_move move =
         free_wait_on_locked_answer(&query->state, &query->request, &found, now_ms);
 
     /* A session that is closing must answer before it exits, so it gives the waiters less time. */
-    if (step == LOCKED_POLL && s->stage == SESSION_CLOSING &&
+    if (move == LOCKED_POLL && s->stage == SESSION_CLOSING &&
         poll_ms + FREE_WAIT_POLL_MS >= s->close_by_ms)
-        step = LOCKED_NO;
-    switch (step) {
+        move = LOCKED_NO;
+    switch (move) {
     case LOCKED_YES:
         answer_query(s, query, EXIT_DONE, "yes", &found);
         return;

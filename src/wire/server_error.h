@@ -12,7 +12,7 @@
     "with "                                                                                     \
     "--once may run again"
 
-/* What an error reply means for the caller's next step. Unless said otherwise, the server has not
+/* What an error reply means for the caller's next move. Unless said otherwise, the server has not
  * carried out the command. */
 enum server_fault {
     FAULT_UNKNOWN,      /* an unknown error: the command may have been executed */

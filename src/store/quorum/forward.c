@@ -119,7 +119,7 @@ static void await_waiter_list(struct ballot *b, const struct round_summary *summ
 /* Finishes a forwarded request once a majority has replied. That is enough for a listing, because
  * any majority includes every lock that a majority has stored. It is enough for a release or a
  * break, because the token then no longer has a majority. */
-void forward_step(struct ballot *b, int64_t now_ms) {
+void forward_move(struct ballot *b, int64_t now_ms) {
     enum request_kind kind = b->request.kind;
     bool ends = kind == REQ_RELEASE || kind == REQ_BREAK;
     unsigned needed = b->membership->needed;

@@ -5,7 +5,7 @@
 
 static struct free_wait state;
 
-static enum free_wait_step hear(const char *name, struct answer answer, int64_t now_ms) {
+static enum free_wait_move hear(const char *name, struct answer answer, int64_t now_ms) {
     struct request request = {.kind = REQ_PEEK};
 
     free_wait_fill_request(&state, name, &request);
@@ -74,14 +74,14 @@ static void test_requests_and_answers(void) {
           "even a long queue counts as frozen after 31.5 s");
 }
 
-static enum locked_step hear_locked(struct answer answer, int64_t now_ms) {
+static enum locked_move hear_locked(struct answer answer, int64_t now_ms) {
     struct request request = {.kind = REQ_PEEK};
 
     free_wait_fill_request(&state, "a*", &request);
     return free_wait_on_locked_answer(&state, &request, &answer, now_ms);
 }
 
-static enum locked_step begin_locked(struct answer answer) {
+static enum locked_move begin_locked(struct answer answer) {
     state = (struct free_wait){.is_known = true};
     return hear_locked(answer, 1000);
 }

@@ -12,7 +12,7 @@
 #include "base/text.h"
 #include "base/timers.h"
 #include "store/valkey/route/route.h"
-#include "store/valkey/rules/step.h"
+#include "store/valkey/rules/move.h"
 
 enum {
     SUFFIX_BYTES = 96,
@@ -329,7 +329,7 @@ int64_t valkey_own_lease_left_ms(const struct valkey_lock *lock);
 /* Call it with each answer that counts. Records a YES in lock->own, and returns what the answer
  * says about a loss of data. If the caller is to be told of the restart grace period instead of
  * being retried until it ends, sets answer->grace. */
-struct step_loss valkey_reclaim_on_answer(struct valkey_lock *lock, int64_t deadline_ms,
+struct move_loss valkey_reclaim_on_answer(struct valkey_lock *lock, int64_t deadline_ms,
                                           enum verdict verdict, struct answer *answer,
                                           const struct reply_extras *extras);
 

@@ -27,11 +27,11 @@ bool valkey_identity_allows_request(const struct valkey_lock *lock);
 
 /* ---- view.c ---- */
 
-/* Call step_believes() and step_next() for the lock's request and its node. */
+/* Call move_believes() and move_next() for the lock's request and its node. */
 bool valkey_believes_reply(const struct valkey_lock *lock, bool yes);
-enum step valkey_next_step(const struct valkey_lock *lock, struct step_result result);
+enum move valkey_next_move(const struct valkey_lock *lock, struct move_result result);
 
-/* Returns `is_provisional` of struct step_progress. */
+/* Returns `is_provisional` of struct move_progress. */
 bool valkey_is_provisional(const struct valkey_lock *lock);
 
 /* ---- deadlines.c ---- */
@@ -131,10 +131,10 @@ void valkey_record_slot_owner(const struct valkey_lock *lock);
 
 /* ---- barrier.c ---- */
 
-/* Carries out STEP_AWAIT_REPLICAS: defers out->answer until the write counts. */
+/* Carries out MOVE_AWAIT_REPLICAS: defers out->answer until the write counts. */
 bool valkey_barrier_defer_answer(struct valkey_lock *lock, struct store_event *out);
 
-/* Carries out the next step for a deferred answer. Returns true if the request has ended. */
-bool valkey_barrier_next_step(struct valkey_lock *lock, struct store_event *out);
+/* Carries out the next move for a deferred answer. Returns true if the request has ended. */
+bool valkey_barrier_next_move(struct valkey_lock *lock, struct store_event *out);
 
 #endif

@@ -1,5 +1,5 @@
 /* identity.c - decides which requests may go to a server that has not passed the identity check
- * (route/identity.c). step_believes() decides which of its replies count.
+ * (route/identity.c). move_believes() decides which of its replies count.
  *
  * A wrong server's grant is undone, so only a request that is easy to undo is sent before the check
  * has finished. */

@@ -5,7 +5,7 @@
  * header returns. Each attempt gets its node from the route, and passes these files:
  *
  *     request.c    begins the attempt, and has script.h send its script
- *     verdict.c    reads the reply, and carries out the step that rules/step.h decides
+ *     verdict.c    reads the reply, and carries out the move that rules/move.h decides
  *     errors.c     says what an error reply means; timers.c, what it means that none comes
  *     barrier.c    defers a YES until enough replicas have acknowledged the write
  *     end.c        ends the request, or begins another attempt, as rules/retry.h decides

@@ -90,7 +90,7 @@ bool valkey_on_request_timer(struct valkey_lock *lock, struct store_event *out) 
             return valkey_leave_server(lock, true, out);
         return on_connect_timeout(lock, out);
     case SENT:
-        return lock->deferred->awaits_query ? valkey_barrier_next_step(lock, out)
+        return lock->deferred->awaits_query ? valkey_barrier_next_move(lock, out)
                                             : on_reply_timeout(lock, out);
     case BACKING_OFF:
         end_backoff(lock);

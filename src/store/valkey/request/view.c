@@ -1,4 +1,4 @@
-/* view.c - describes a request and its server to rules/step.h. */
+/* view.c - describes a request and its server to rules/move.h. */
 #include "base/clock.h"
 #include "store/valkey/request/attempt.h"
 #include "store/valkey/request/script.h"
@@ -10,11 +10,11 @@ bool valkey_is_provisional(const struct valkey_lock *lock) {
            lock->inflight->purpose == PURPOSE_REQUEST;
 }
 
-static struct step_progress describe_progress(const struct valkey_lock *lock) {
+static struct move_progress describe_progress(const struct valkey_lock *lock) {
     const struct inflight *inflight = lock->inflight;
 
     /* A request that has waited for a restart grace period has awaited the holder, too. */
-    return (struct step_progress){.purpose = inflight->purpose,
+    return (struct move_progress){.purpose = inflight->purpose,
                                   .waits = lock->request.waits,
                                   .is_provisional = valkey_is_provisional(lock),
                                   .is_migrating =
@@ -26,13 +26,13 @@ static struct step_progress describe_progress(const struct valkey_lock *lock) {
                                                     clock_now_ms() >= inflight->flush_until_ms};
 }
 
-static struct step_server describe_server(const struct valkey_lock *lock) {
+static struct move_server describe_server(const struct valkey_lock *lock) {
     const struct node *node = lock->to.node;
     const struct route *route = lock->to.route;
     enum server_role role = node_role(node);
     bool is_wrong = node_is_wrong_server(node);
 
-    return (struct step_server){.is_wrong = is_wrong,
+    return (struct move_server){.is_wrong = is_wrong,
                                 .is_forbidden = is_wrong && !valkey_identity_allows_request(lock),
                                 .is_likely_primary = route->is_likely_primary,
                                 .has_sentinels = route->sentinel != NULL,
@@ -48,15 +48,15 @@ static struct step_server describe_server(const struct valkey_lock *lock) {
 }
 
 bool valkey_believes_reply(const struct valkey_lock *lock, bool yes) {
-    struct step_progress progress = describe_progress(lock);
-    struct step_server server = describe_server(lock);
+    struct move_progress progress = describe_progress(lock);
+    struct move_server server = describe_server(lock);
 
-    return step_believes(lock->policy, &progress, &server, yes);
+    return move_believes(lock->policy, &progress, &server, yes);
 }
 
-enum step valkey_next_step(const struct valkey_lock *lock, struct step_result result) {
-    struct step_progress progress = describe_progress(lock);
-    struct step_server server = describe_server(lock);
+enum move valkey_next_move(const struct valkey_lock *lock, struct move_result result) {
+    struct move_progress progress = describe_progress(lock);
+    struct move_server server = describe_server(lock);
 
-    return step_next(lock->policy, &progress, &server, &result);
+    return move_next(lock->policy, &progress, &server, &result);
 }

@@ -8,7 +8,7 @@
 
 #include "store/store.h"
 
-/* The files of scripts/ that can be sent. The last three are steps of other requests. */
+/* The files of scripts/ that can be sent. The last three are parts of other requests. */
 /* clang-format off */
 enum lua {
     LUA_ACQUIRE, LUA_WITHDRAW, LUA_RELEASE, LUA_EXTEND, LUA_RESET, LUA_RENEW, LUA_RECOVER,

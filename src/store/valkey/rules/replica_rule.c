@@ -107,11 +107,11 @@ static bool may_be_from_replaced_primary(const struct replica_write *write,
            now_ms - write->written_ms >= REPLICA_LATE_MS;
 }
 
-enum replica_step replica_next_step(const struct replica_write *write,
+enum replica_move replica_next_move(const struct replica_write *write,
                                     const struct replica_view *view, int64_t now_ms) {
     unsigned needed = replica_count_needed(write, view), copies = count_copies(write, view);
     bool is_stalled = copies < needed, is_patient = may_keep_waiting(write, now_ms);
-    enum replica_step again = write->is_ending ? REPLICA_GIVE_UP : REPLICA_REPEAT;
+    enum replica_move again = write->is_ending ? REPLICA_GIVE_UP : REPLICA_REPEAT;
 
     if (write->min_replicas && !write->waited_ms)
         return REPLICA_WAIT;

@@ -90,11 +90,11 @@ struct replica_write {
     int64_t stalled_since_ms;
     int64_t waited_ms;     /* when this attempt's WAIT ended; 0: it has sent none */
     unsigned acknowledged; /* by how many replicas, according to that WAIT */
-    int64_t watched_ms;    /* when this attempt last took the step REPLICA_WATCH; 0: never */
+    int64_t watched_ms;    /* when this attempt last made the move REPLICA_WATCH; 0: never */
     int64_t offset;        /* a replica with this offset has the write; 0: not known */
 };
 
-enum replica_step {
+enum replica_move {
     REPLICA_ACCEPT,  /* the write counts */
     REPLICA_COUNT,   /* ask the primary for its replicas, and decide again */
     REPLICA_WAIT,    /* send WAIT for replica_count_needed(), and decide again */
@@ -118,7 +118,7 @@ unsigned replica_count_needed(const struct replica_write *write, const struct re
 int64_t replica_patience_ends_ms(const struct replica_write *write);
 
 /* Returns what to do next. */
-enum replica_step replica_next_step(const struct replica_write *write,
+enum replica_move replica_next_move(const struct replica_write *write,
                                     const struct replica_view *view, int64_t now_ms);
 
 #endif

@@ -100,13 +100,13 @@ static enum copy_status answer_round(const struct member_reply replies[3]) {
         reply.now_us = 1000 * (uint64_t)NOW_MS;
         copy_on_reply(&copy, i, &reply, "", NOW_MS);
     }
-    return copy_step(&copy, ALL, NOW_MS);
+    return copy_move(&copy, ALL, NOW_MS);
 }
 
 static enum copy_status read_members(const struct member_reply replies[3], bool was_refused) {
     state = (struct repair_state){.is_seen = true, .goal = {20, 1, 2}, .obstacle = OBSTACLE_BUSY};
     copy = (struct copy){.level = &state, .count = 3, .writes = true, .was_refused = was_refused};
-    copy_step(&copy, ALL, NOW_MS);
+    copy_move(&copy, ALL, NOW_MS);
     return answer_round(replies);
 }
 

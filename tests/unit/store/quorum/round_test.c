@@ -119,7 +119,7 @@ static void test_waiting_after_a_refused_write(void) {
         b.call.value = b.newest;
         b.timed = true;
         b.trip_ms = 1;
-        ballot_step(&b, NOW_MS + 100);
+        ballot_move(&b, NOW_MS + 100);
         check((b.phase == PHASE_CALLING && b.call.kind == CALL_ACCEPT) == cases[i].waits, "%s",
               cases[i].title);
     }

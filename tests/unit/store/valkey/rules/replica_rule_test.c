@@ -66,8 +66,8 @@ struct world {
     struct replica_view view;
     int64_t now_ms;
     int64_t lack_ms;  /* when a missing replica last came to light; 0: none has */
-    unsigned depth;   /* the steps of all attempts */
-    unsigned steps;   /* those of this attempt */
+    unsigned depth;   /* the moves of all attempts */
+    unsigned moves;   /* those of this attempt */
     unsigned watched; /* how many replicas were in sync when this attempt began to watch them */
     bool was_asked, waits; /* in this attempt: the Sentinels were asked; WAIT was sent */
 };
@@ -110,7 +110,7 @@ static void judge_acceptance(const struct world *w) {
     seen.disputed += w->view.check.result == CHECK_DISPUTED && is_patient;
 }
 
-static void judge_refusal(const struct world *w, enum replica_step step) {
+static void judge_refusal(const struct world *w, enum replica_move move) {
     bool has_all = w->write.acknowledged >= w->view.info.in_sync;
     bool is_patient = w->now_ms < replica_patience_ends_ms(&w->write);
     bool is_named = !w->view.has_sentinels || w->view.check.result == CHECK_CONFIRMED;
@@ -118,10 +118,10 @@ static void judge_refusal(const struct world *w, enum replica_step step) {
     if (w->write.min_replicas || w->write.watched_ms)
         return;
     seen.stuck += is_named && (has_all || !is_patient);
-    seen.lingers += w->write.is_ending != (step == REPLICA_GIVE_UP);
+    seen.lingers += w->write.is_ending != (move == REPLICA_GIVE_UP);
 }
 
-/* The worlds that have yet to take their next step. */
+/* The worlds that have yet to make their next move. */
 static struct world pending[DEPTH * 32];
 static size_t pending_count;
 
@@ -176,7 +176,7 @@ static void add_offsets(struct world w) {
         w.watched = w.view.info.in_sync;
     w.write.watched_ms = w.now_ms;
     w.write.offset = 1;
-    w.steps--;
+    w.moves--;
     for (unsigned i = 0; i < 3 * 3 * 2; i++) {
         struct world next = w;
 
@@ -197,7 +197,7 @@ static void add_attempts(struct world w) {
 
     if (!w.write.stalled_since_ms)
         w.write.stalled_since_ms = w.write.written_ms;
-    w.write.waited_ms = w.write.acknowledged = w.steps = 0;
+    w.write.waited_ms = w.write.acknowledged = w.moves = 0;
     w.was_asked = w.waits = false;
     w.write.offset = w.write.watched_ms = 0;
     w.view.info.fastest_offset = w.view.info.slowest_offset = 0;
@@ -212,26 +212,26 @@ static void add_attempts(struct world w) {
     }
 }
 
-static void take_step(struct world w) {
-    enum replica_step step = replica_next_step(&w.write, &w.view, w.now_ms);
+static void make_move(struct world w) {
+    enum replica_move move = replica_next_move(&w.write, &w.view, w.now_ms);
 
-    if (step == REPLICA_ACCEPT)
+    if (move == REPLICA_ACCEPT)
         judge_acceptance(&w);
-    if (step == REPLICA_REPEAT || step == REPLICA_GIVE_UP)
-        judge_refusal(&w, step);
-    seen.endless += ++w.steps > 4;
+    if (move == REPLICA_REPEAT || move == REPLICA_GIVE_UP)
+        judge_refusal(&w, move);
+    seen.endless += ++w.moves > 4;
     w.now_ms += 10;
     if (w.depth++ == DEPTH)
         return;
-    if (step == REPLICA_COUNT)
+    if (move == REPLICA_COUNT)
         add_counts(w);
-    else if (step == REPLICA_WAIT)
+    else if (move == REPLICA_WAIT)
         add_acknowledgements(w);
-    else if (step == REPLICA_WATCH)
+    else if (move == REPLICA_WATCH)
         add_offsets(w);
-    else if (step == REPLICA_CONFIRM)
+    else if (move == REPLICA_CONFIRM)
         add_checks(w);
-    else if (step == REPLICA_REPEAT)
+    else if (move == REPLICA_REPEAT)
         add_attempts(w);
 }
 
@@ -252,7 +252,7 @@ static void test_every_order(void) {
 
         add_world(start);
         while (pending_count)
-            take_step(pending[--pending_count]);
+            make_move(pending[--pending_count]);
     }
     check(seen.without_replica && seen.accepted > seen.without_replica,
           "some writes count with all replicas, and some without a stalled one");
@@ -265,7 +265,7 @@ static void test_every_order(void) {
     check(!seen.disputed, "while a Sentinel is failing over, such a write waits");
     check(!seen.too_few, "with min-replicas, none ever counts with fewer");
     check(!seen.needless, "there is no WAIT for no replica, and no query without a need");
-    check(!seen.endless, "each attempt is decided within four steps");
+    check(!seen.endless, "each attempt is decided within four moves");
     check(!seen.stuck, "a replica that is down delays nothing, and a stalled one not for ever");
     check(!seen.lingers, "only a process that is ending gives up, and it never repeats a request");
 }
@@ -277,8 +277,8 @@ static void test_slow_attempt_is_not_repeated(void) {
                                         .written_ms = START_MS,
                                         .waited_ms = START_MS + 900};
 
-    check(replica_next_step(&write, &view, START_MS + 900) == REPLICA_WATCH &&
-              replica_next_step(&write, &view, START_MS + 1800) == REPLICA_ACCEPT,
+    check(replica_next_move(&write, &view, START_MS + 900) == REPLICA_WATCH &&
+              replica_next_move(&write, &view, START_MS + 1800) == REPLICA_ACCEPT,
           "a renewal is not repeated if two more attempts like this one would miss its deadline");
 }
 
@@ -295,14 +295,14 @@ static void test_copies_behind_sentinels(void) {
                                   .waited_ms = START_MS,
                                   .offset = 9};
 
-    check(replica_next_step(&write, &view, now_ms) == REPLICA_WATCH,
+    check(replica_next_move(&write, &view, now_ms) == REPLICA_WATCH,
           "the Sentinels cannot confirm a grant that no replica has");
     view.info.fastest_offset = 9;
-    check(replica_next_step(&write, &view, now_ms) == REPLICA_CONFIRM,
+    check(replica_next_move(&write, &view, now_ms) == REPLICA_CONFIRM,
           "they are asked once the other replica has its offset");
     view.info.fastest_offset = 8;
     write.acknowledged = 1;
-    check(replica_next_step(&write, &view, now_ms) == REPLICA_CONFIRM, "or has acknowledged it");
+    check(replica_next_move(&write, &view, now_ms) == REPLICA_CONFIRM, "or has acknowledged it");
 }
 
 static void test_lagging_replica(void) {
@@ -318,16 +318,16 @@ static void test_lagging_replica(void) {
                                   .watched_ms = START_MS + 1000,
                                   .offset = 9};
 
-    check(replica_next_step(&write, &view, START_MS + 2999) == REPLICA_WATCH,
+    check(replica_next_move(&write, &view, START_MS + 2999) == REPLICA_WATCH,
           "a replica that lacks one byte of the write is watched");
-    check(replica_next_step(&write, &view, START_MS + 3000) == REPLICA_REPEAT,
+    check(replica_next_move(&write, &view, START_MS + 3000) == REPLICA_REPEAT,
           "but a lease that is due for its renewal is written again");
     write.is_ending = true;
     write.watched_ms = 0;
-    check(replica_next_step(&write, &view, START_MS + 1000) == REPLICA_GIVE_UP,
+    check(replica_next_move(&write, &view, START_MS + 1000) == REPLICA_GIVE_UP,
           "a process that is ending neither waits, nor takes the grant without the replica");
     view.info.slowest_offset = 9;
-    check(replica_next_step(&write, &view, START_MS + 1500) == REPLICA_ACCEPT,
+    check(replica_next_move(&write, &view, START_MS + 1500) == REPLICA_ACCEPT,
           "the write counts as soon as the replica has its offset");
 }
 
@@ -335,7 +335,7 @@ static void test_refused_wait(void) {
     const struct replica_view view = {.refuses_wait = true, .has_sentinels = true, .known = 1};
     const struct replica_write write = {.written_ms = START_MS};
 
-    check(replica_next_step(&write, &view, START_MS) == REPLICA_ACCEPT,
+    check(replica_next_move(&write, &view, START_MS) == REPLICA_ACCEPT,
           "if WAIT is refused, a write counts at once");
 }
 
@@ -349,7 +349,7 @@ static void test_new_replica_hides_no_failover(void) {
                                         .waited_ms = START_MS,
                                         .acknowledged = 2};
 
-    check(replica_next_step(&write, &view, START_MS) == REPLICA_CONFIRM,
+    check(replica_next_move(&write, &view, START_MS) == REPLICA_CONFIRM,
           "the Sentinels are asked during a failover, even if enough replicas have the write");
 }
 
@@ -357,12 +357,12 @@ static void test_late_answer_without_replicas(void) {
     const struct replica_view view = {.counted_ms = START_MS};
     struct replica_write write = {.deadline_ms = CLOCK_NEVER, .written_ms = START_MS};
 
-    check(replica_next_step(&write, &view, START_MS + 100) == REPLICA_ACCEPT,
+    check(replica_next_move(&write, &view, START_MS + 100) == REPLICA_ACCEPT,
           "a prompt answer of a cluster's primary without replicas counts");
-    check(replica_next_step(&write, &view, START_MS + 1000) == REPLICA_REPEAT,
+    check(replica_next_move(&write, &view, START_MS + 1000) == REPLICA_REPEAT,
           "a late one does not, because the primary may have been replaced meanwhile");
     write.stalled_since_ms = START_MS - 1000;
-    check(replica_next_step(&write, &view, START_MS + 1000) == REPLICA_ACCEPT,
+    check(replica_next_move(&write, &view, START_MS + 1000) == REPLICA_ACCEPT,
           "but a slow server is asked only once more");
 }
 
@@ -379,7 +379,7 @@ static const struct {
     struct replica_view view;
     struct {
         int ms;
-        enum replica_step step;
+        enum replica_move move;
     } at;
 } decisions[] = {
     {"a count from 2 s before the write is used",
@@ -452,8 +452,8 @@ static void test_decisions(void) {
         write.written_ms = AT(0);
         write.expires_ms = CLOCK_NEVER;
         write.deadline_ms = write.deadline_ms ? write.deadline_ms : CLOCK_NEVER;
-        check(replica_next_step(&write, &decisions[i].view, AT(decisions[i].at.ms)) ==
-                  decisions[i].at.step,
+        check(replica_next_move(&write, &decisions[i].view, AT(decisions[i].at.ms)) ==
+                  decisions[i].at.move,
               "%s", decisions[i].title);
     }
 }
