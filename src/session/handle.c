@@ -94,7 +94,7 @@ void handle_schedule_renewal(struct handle *h, int64_t at_ms) {
 enum { MAX_ROSTERS = 1024 };
 
 bool handle_must_wait_for_steps(struct session *s, struct handle *h) {
-    struct grant *grant = h->grant;
+    struct handle_grant *grant = h->grant;
     int64_t now_ms = clock_now_ms();
 
     if (!grant->may_have_steps || s->second_signal)

@@ -21,7 +21,7 @@ enum handle_state {
 
 /* The strings that a handle's lock needs, allocated when the acquire begins and freed when the
  * handle becomes IDLE. */
-struct grant {
+struct handle_grant {
     const char *key, *token;
     const char *id;       /* the ID of the acquire request */
     const char *file;     /* the path of its token file; "": none */
@@ -61,8 +61,8 @@ struct handle {
     int64_t progress_ms;
     uint64_t progress_fence;
     int progress_position;
-    struct grant *grant; /* NULL: the handle is IDLE */
-    char text[];         /* the handle's name */
+    struct handle_grant *grant; /* NULL: the handle is IDLE */
+    char text[];                /* the handle's name */
 };
 
 /* ---- queue.c ---- */

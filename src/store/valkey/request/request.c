@@ -88,7 +88,7 @@ void valkey_send_request(struct valkey_lock *lock) {
     valkey_count_replicas(lock, REPLICA_FRESH_MS);
     if (can_use_confirm_script(lock))
         inflight->purpose = PURPOSE_CONFIRM;
-    valkey_send_script(lock);
+    valkey_send_for_purpose(lock);
     if (may_stop_holder(lock)) /* allow time for one retry on a new connection */
         retry_extend_deadline_for_reply(&inflight->retry,
                                         connect->connect_timeout_ms + 2 * connect->reply_timeout_ms,
@@ -195,7 +195,7 @@ bool valkey_send_next_script(struct valkey_lock *lock, enum script_purpose purpo
     if (purpose == PURPOSE_UNDO && valkey_awaits_identity_proof(lock))
         valkey_extend_for_identity_proof(lock);
     lock->inflight->purpose = purpose;
-    valkey_send_script(lock);
+    valkey_send_for_purpose(lock);
     valkey_wake_at(lock, valkey_reply_deadline_ms(lock, clock_now_ms()));
     return false;
 }

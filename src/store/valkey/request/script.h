@@ -25,8 +25,8 @@ int64_t valkey_delay_before_fewer_keys_ms(const struct valkey_lock *lock, int64_
  * locks must be sent next. */
 bool valkey_needs_group_variant(const struct valkey_lock *lock, enum verdict verdict);
 
-/* Sends the script for lock->inflight->purpose. */
-void valkey_send_script(struct valkey_lock *lock);
+/* Sends the script for lock->inflight->purpose, or the CLUSTER SLOTS that a listing needs first. */
+void valkey_send_for_purpose(struct valkey_lock *lock);
 
 /* The first function returns true if `error` means that the server lacks the script, its first line
  * or its database. The second then sends the script in another form. */
