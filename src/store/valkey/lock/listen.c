@@ -19,7 +19,7 @@ void valkey_listen(struct valkey_lock *lock, const struct request *request, bool
     valkey_set_request(lock, request);
     lock->listens_on = wire_connection_id(lock->to.node->wire);
     route_schedule_slot_map(lock->to.route);
-    if (lock->policy->renews) {
+    if (lock->policy->does == RENEWS) {
         lock->listens = LISTEN_FOR_LOSS;
         valkey_watch_key(lock, true);
         valkey_watch_listen(lock);

@@ -8,7 +8,7 @@
 
 static bool is_waiter_request(const struct valkey_lock *lock) {
     return lock->request.retry.will_wait && valkey_needs_restart_info(lock) &&
-           (lock->policy->acquires || lock->policy->only_reads);
+           (lock->policy->does == ACQUIRES || lock->policy->does == ONLY_READS);
 }
 
 bool valkey_sends_remembered_pause(const struct valkey_lock *lock) {
@@ -36,8 +36,8 @@ void valkey_remember_pause(struct valkey_lock *lock, enum verdict verdict,
     if (!is_waiter_request(lock) || extras->misses_pause)
         return;
     valkey_forget_pause(lock);
-    if ((lock->policy->acquires && verdict != NO) || !store_is_pause(token) || !extras->fence ||
-        strlen(token) > TOKEN_MAX_BYTES)
+    if ((lock->policy->does == ACQUIRES && verdict != NO) || !store_is_pause(token) ||
+        !extras->fence || strlen(token) > TOKEN_MAX_BYTES)
         return;
     seen = lock->seen = malloc(sizeof *seen + strlen(token) + 1);
     if (!seen)

@@ -110,7 +110,7 @@ static void subscribe_for_wakeups(struct valkey_lock *lock) {
 
 /* Begins a wait, unless it has begun before. Nothing is known about the lock yet. */
 static void begin_wait(struct valkey_lock *lock) {
-    const char *id = lock->policy->only_reads || !lock->request.id ? "" : lock->request.id;
+    const char *id = lock->policy->does == ONLY_READS || !lock->request.id ? "" : lock->request.id;
 
     if (lock->wait.slow_ms && strcmp(lock->id, id) == 0)
         return;

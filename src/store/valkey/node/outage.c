@@ -60,7 +60,8 @@ void node_update_run_id(struct node *node, const struct reply_context *sent, boo
 
     end_outage(node, extras);
     if (!extras->boot.is_present) {
-        if (verdict == YES && !known->varies && (sent->policy->acquires || sent->policy->renews))
+        if (verdict == YES && !known->varies &&
+            (sent->policy->does == ACQUIRES || sent->policy->does == RENEWS))
             stpcpy(extras->boot.run, known->run);
         return;
     }

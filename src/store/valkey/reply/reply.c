@@ -37,12 +37,12 @@ static bool read_answer(const struct reply_context *sent, const redisReply *repl
         return false;
     said = element_at(reply, AT_VERDICT)->integer;
     bits = element_at(reply, AT_BITS)->integer;
-    if (said < 0 || said >= (sent->policy->acquires ? VERDICTS : SUCCEEDED) ||
+    if (said < 0 || said >= (sent->policy->does == ACQUIRES ? VERDICTS : SUCCEEDED) ||
         element_at(reply, AT_LEFT)->integer < -2 ||
         element_at(reply, AT_VALUE)->len > TOKEN_MAX_BYTES)
         return false;
     *verdict = (enum verdict)said;
-    if (sent->policy->only_reads && !sent->request->token && *verdict != YES)
+    if (sent->policy->does == ONLY_READS && !sent->request->token && *verdict != YES)
         return false;
     *out = (struct answer){.asked_ms = out->asked_ms,
                            .queue.place = -1,
@@ -219,7 +219,7 @@ bool valkey_read_reply(const struct reply_context *sent, const redisReply *reply
     if (*verdict == NO && !out->loss_reason && !out->ttl_ms && !out->fence && sent->keys > 1)
         out->loss_reason = LOSS_REASON_FORGOTTEN;
     out->doubt = sent->policy->script == LUA_PEEK && sent->fewer_keys ? DOUBT_PARTIAL : DOUBT_NONE;
-    out->result.presumed = sent->policy->releases && *verdict == NO;
+    out->result.presumed = sent->policy->does == RELEASES && *verdict == NO;
     if (out->loss_reason == LOSS_REASON_STOPPED) /* a fact names who stopped it, if that is known */
         *out->holder = '\0';
     if (!read_request_elements(sent, reply, reply->elements - has_facts, out, extras) ||

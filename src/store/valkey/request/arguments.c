@@ -93,7 +93,8 @@ static void set_key_by_key_renewal_args(const struct valkey_lock *lock, struct a
     append_word(args, ARG_HOW, "endless", ttl_ms == TTL_NONE);
     append_word(args, ARG_HOW, "reset", resets);
     append_word(args, ARG_HOW, "look",
-                stages->at == STAGE_ARMED && (lock->policy->pauses || lock->policy->only_reads));
+                stages->at == STAGE_ARMED &&
+                    (lock->policy->pauses || lock->policy->does == ONLY_READS));
     append_word(args, ARG_HOW, "touch",
                 resets || !lock->request.id || valkey_waits_for_replicas(lock));
     set_argument(args, ARG_MARKER, stages->group.marker);
@@ -145,7 +146,7 @@ static int64_t ttl_to_send_ms(const struct valkey_lock *lock) {
     int64_t ttl_ms = valkey_requested_ttl_ms(lock), left_ms;
 
     if (ttl_ms == TTL_NONE)
-        return lock->policy->acquires ? ENDLESS_CLAIM_MS : TTL_NONE;
+        return lock->policy->does == ACQUIRES ? ENDLESS_CLAIM_MS : TTL_NONE;
     if (!lock->policy->holds_on)
         return ttl_ms;
     left_ms = ttl_ms - (lock->inflight->begun_ms - lock->inflight->retry.first_ms);

@@ -43,7 +43,7 @@ bool valkey_awaits_identity_proof(const struct valkey_lock *lock) {
     const struct valkey *v = valkey_of(lock);
 
     return !v->store.hurries && v->route.sentinel && node_is_wrong_server(lock->to.node) &&
-           !lock->policy->withdraws;
+           lock->policy->does != WITHDRAWS;
 }
 
 int64_t valkey_extend_for_identity_proof(struct valkey_lock *lock) {

@@ -98,8 +98,8 @@ static enum attempt_end on_redirect(struct valkey_lock *lock, enum attempt_end e
 /* Returns how the attempt ends, after out->why has been set from the error reply. */
 static enum attempt_end classify_error_reply(struct valkey_lock *lock, const char *name,
                                              const char *error, struct store_event *out) {
-    const struct request *request = &lock->request;
-    bool by_holder = request->id && (lock->policy->renews || lock->policy->releases);
+    const struct policy *policy = lock->policy;
+    bool by_holder = lock->request.id && (policy->does == RENEWS || policy->does == RELEASES);
 
     switch (server_error_fault(error)) {
     case FAULT_UNKNOWN:
@@ -120,7 +120,7 @@ static enum attempt_end classify_error_reply(struct valkey_lock *lock, const cha
     case FAULT_READ_ONLY:
         return route_on_replica_found(&lock->to, lock->request.retry.patient, &out->why);
     case FAULT_FULL: /* a waiter keeps waiting, as if the server were unreachable */
-        if (!request->waits)
+        if (!lock->request.waits)
             break;
         out->why.status = EXIT_UNREACHABLE;
         return ATTEMPT_UNAVAILABLE;

@@ -11,23 +11,23 @@
  * server's answer is not used. Once the server has granted the lock, there is nothing left to tell
  * it. */
 static bool may_report_lost_holder(const struct valkey_lock *lock) {
-    return lock->to.route->is_likely_primary && lock->policy->acquires && lock->request.waits &&
-           *lock->wait.ticket && lock->inflight->undo != LUA_RELEASE;
+    return lock->to.route->is_likely_primary && lock->policy->does == ACQUIRES &&
+           lock->request.waits && *lock->wait.ticket && lock->inflight->undo != LUA_RELEASE;
 }
 
 /* Returns true for an acquire that can be undone without harm. Undoing would cost a queued waiter
  * its position, and cannot bring back a run that the acquire has stopped or superseded. */
 static bool is_easy_to_undo(const struct valkey_lock *lock) {
-    const struct request *request = &lock->request;
-    bool has_place = request->waits && *lock->wait.ticket;
+    const struct job *job = &lock->request.job;
+    bool has_place = lock->request.waits && *lock->wait.ticket;
 
-    return lock->policy->acquires && !has_place && !request->job.latest && !request->job.preempts;
+    return lock->policy->does == ACQUIRES && !has_place && !job->latest && !job->preempts;
 }
 
 bool valkey_identity_allows_request(const struct valkey_lock *lock) {
     const struct node *node = lock->to.node;
 
-    if (lock->policy->needs_token || lock->policy->withdraws)
+    if (lock->policy->needs_token || lock->policy->does == WITHDRAWS)
         /* such a request can change only our own grant or queue entry */
         return true;
     if (node_is_wrong_server(node))
@@ -37,7 +37,7 @@ bool valkey_identity_allows_request(const struct valkey_lock *lock) {
     /* The identity check is pending. Its reply arrives before the reply to this request. */
     if (valkey_sends_remembered_pause(lock))
         return false;
-    if (lock->policy->only_reads)
+    if (lock->policy->does == ONLY_READS)
         return true;
     return is_easy_to_undo(lock) && !node->doubted_ms;
 }

@@ -59,7 +59,7 @@ void valkey_record_last_error(const struct valkey_lock *lock, enum attempt_end e
     /* The failure of a fallback node explains less than an earlier "unavailable" reply. */
     bool was_a_guess = end == ATTEMPT_NOT_SENT && lock->to.guessed &&
                        lock->inflight->retry.unavailable_ms && !lock->request.retry.patient &&
-                       !lock->policy->releases;
+                       lock->policy->does != RELEASES;
     /* One that does not answer also explains less than a refusal, or a wrong password would look
      * like an outage. */
     bool follows_refusal = lock->to.guessed && !lock->to.node->on.answered &&
@@ -71,7 +71,8 @@ void valkey_record_last_error(const struct valkey_lock *lock, enum attempt_end e
                       clock_now_ms() >= lock->inflight->retry.give_up_ms);
 
     if (end != ATTEMPT_ANSWERED && end != ATTEMPT_REJECTED && end != ATTEMPT_GARBLED &&
-        !lock->policy->withdraws && (end == ATTEMPT_DEMOTED || !explained || !*last_error->text))
+        lock->policy->does != WITHDRAWS &&
+        (end == ATTEMPT_DEMOTED || !explained || !*last_error->text))
         *last_error = *why;
 }
 

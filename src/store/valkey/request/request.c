@@ -53,7 +53,7 @@ static bool can_use_confirm_script(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     struct terms terms;
 
-    if (!lock->policy->acquires || !request->waits || lock->inflight->retry.again ||
+    if (lock->policy->does != ACQUIRES || !request->waits || lock->inflight->retry.again ||
         (request->ttl_ms == TTL_NONE && valkey_waits_for_replicas(lock)) ||
         !valkey_wait_got_handoff(lock))
         return false;
@@ -64,7 +64,7 @@ static bool can_use_confirm_script(const struct valkey_lock *lock) {
 /* Returns true if the script that was just sent may stop a holder (--preempt). We must then wait
  * for its answer: if we gave up, neither the stopped run nor this one would do the work. */
 static bool may_stop_holder(const struct valkey_lock *lock) {
-    return lock->policy->acquires && lock->request.job.preempts && lock->request.waits &&
+    return lock->policy->does == ACQUIRES && lock->request.job.preempts && lock->request.waits &&
            !*lock->wait.ticket && lock->inflight->stages.at != STAGE_PROBE;
 }
 
@@ -83,7 +83,7 @@ void valkey_send_request(struct valkey_lock *lock) {
     retry_ensure_withdrawal_time(&inflight->retry, clock_now_ms());
     if (lock->request.waits)
         valkey_wait_prepare(lock, inflight->retry.asking);
-    if (lock->policy->only_reads)
+    if (lock->policy->does == ONLY_READS)
         node_query_role(lock->to.node, lock->to.route->clustered);
     valkey_count_replicas(lock, REPLICA_FRESH_MS);
     if (can_use_confirm_script(lock))
@@ -116,7 +116,7 @@ void valkey_await_connection(struct valkey_lock *lock) {
 static bool others_await_connection(const struct valkey_lock *lock) {
     for (const struct valkey_lock *other = lock_of(lock->to.node->users); other;
          other = lock_after(other))
-        if (other != lock && other->inflight->state == QUEUED && !other->policy->withdraws)
+        if (other != lock && other->inflight->state == QUEUED && other->policy->does != WITHDRAWS)
             return true;
     return false;
 }
@@ -139,7 +139,7 @@ void valkey_begin_attempt(struct valkey_lock *lock) {
 }
 
 static enum retry_kind retry_kind_of(const struct valkey_lock *lock) {
-    if (lock->policy->withdraws)
+    if (lock->policy->does == WITHDRAWS)
         return RETRY_WITHDRAWAL;
     if (lock->policy->ends_run)
         return RETRY_RELEASE;
@@ -151,7 +151,7 @@ void valkey_begin(struct store_lock *base, const struct request *request, int64_
     const struct connect_options *connect = valkey_of(lock)->connect;
     int64_t now_ms = clock_now_ms();
     struct retry *retry = &lock->inflight->retry;
-    bool undoes = policy_of(request)->withdraws && lock->policy->acquires;
+    bool undoes = policy_of(request)->does == WITHDRAWS && lock->policy->does == ACQUIRES;
     bool may_hold =
         lock->to.user.unanswered || retry->again || lock->inflight->purpose == PURPOSE_BARRIER;
     struct request next = *request;
@@ -165,7 +165,7 @@ void valkey_begin(struct store_lock *base, const struct request *request, int64_
     *lock->inflight = (struct inflight){.serial = lock->inflight->serial,
                                         .attempts = lock->inflight->attempts,
                                         .follows_acquire = undoes && may_hold};
-    route_begin_request(&lock->to, lock->policy->withdraws, undoes, now_ms);
+    route_begin_request(&lock->to, lock->policy->does == WITHDRAWS, undoes, now_ms);
     *retry = (struct retry){.kind = retry_kind_of(lock),
                             .patient = request->retry.patient,
                             .outlasts = request->retry.will_wait && !request->retry.patient,

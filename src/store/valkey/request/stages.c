@@ -35,7 +35,7 @@
 static bool needs_failure_pause_stage(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     bool has_acquired = request->id && strcmp(request->id, lock->own.id) == 0;
-    bool checks = lock->policy->only_reads && request->token && !request->peek.waiters;
+    bool checks = lock->policy->does == ONLY_READS && request->token && !request->peek.waiters;
 
     return (lock->policy->can_be_split || checks) && lock->inflight->retry.fewer_keys &&
            !lock->inflight->stages.knows_armed && !*lock->group.marker &&
@@ -49,7 +49,7 @@ static bool needs_replica_probe(const struct valkey_lock *lock) {
     const struct request *request = &lock->request;
     const struct stages *stages = &lock->inflight->stages;
 
-    return lock->policy->acquires && request->job.preempts && request->waits &&
+    return lock->policy->does == ACQUIRES && request->job.preempts && request->waits &&
            valkey_of(lock)->connect->min_replicas && !*lock->wait.ticket &&
            (stages->probed_on != lock->to.node->on.number ||
             stages->probed_ms < lock->inflight->retry.resume_ms);

@@ -217,7 +217,7 @@ void valkey_write_script_named_args(const struct valkey_lock *lock, enum lua scr
     if (is_own_script)
         valkey_write_request_named_args(lock, terms);
     if (is_own_script && lock->base.store->writes_events &&
-        (!lock->policy->only_reads || lock->request.peek.events))
+        (lock->policy->does != ONLY_READS || lock->request.peek.events))
         add_event_log_args(terms, lock);
     if (script == LUA_RECLAIM) {
         snprintf(text, sizeof text, "%llu %u %u", (unsigned long long)own->fence,
@@ -232,7 +232,7 @@ void valkey_write_script_named_args(const struct valkey_lock *lock, enum lua scr
             add_pause(terms, "unless", own->unless->ms, own->unless->token);
         add_flag_if(terms, "spent",
                     own->may_be_released ||
-                        (lock->policy->releases && lock->inflight->retry.again));
+                        (lock->policy->does == RELEASES && lock->inflight->retry.again));
     }
     if (is_own_script && lock->inflight->keys == 1 && lock->inflight->stages.armed_ms)
         add_number(terms, "beyond", (uint64_t)lock->inflight->stages.armed_ms);

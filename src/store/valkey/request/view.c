@@ -6,7 +6,7 @@
 bool valkey_is_provisional(const struct valkey_lock *lock) {
     if (lock->inflight->purpose == PURPOSE_BARRIER)
         return lock->deferred->claims;
-    return lock->policy->acquires && lock->request.ttl_ms == TTL_NONE &&
+    return lock->policy->does == ACQUIRES && lock->request.ttl_ms == TTL_NONE &&
            lock->inflight->purpose == PURPOSE_REQUEST;
 }
 

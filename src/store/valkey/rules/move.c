@@ -5,14 +5,14 @@ bool move_believes(const struct policy *policy, const struct move_progress *prog
                    const struct move_server *server, bool yes) {
     if (!server->is_wrong)
         return true;
-    if (policy->withdraws)
+    if (policy->does == WITHDRAWS)
         return server->has_sentinels; /* in a cluster, another node may have the acquire */
     if (!policy->needs_token)
         return false; /* any server could have given this answer */
     /* This unverified server knows the token only because we have reclaimed the lock there, so its
      * YES must not extend the lease. */
     if (yes && progress->is_unproven)
-        return progress->purpose == PURPOSE_RECLAIM || policy->releases;
+        return progress->purpose == PURPOSE_RECLAIM || policy->does == RELEASES;
     if (yes)
         return true; /* only the holder's own server knows the token */
     /* The Sentinels cannot verify a restarted primary at once. If that primary has lost the lock,
@@ -24,7 +24,7 @@ bool move_believes(const struct policy *policy, const struct move_progress *prog
 static enum move after_reply(const struct policy *policy, const struct move_progress *progress,
                              const struct move_server *server, enum result_kind kind) {
     bool is_error = kind != RESULT_UNREAD;
-    bool may_have_granted = policy->acquires && !is_error;
+    bool may_have_granted = policy->does == ACQUIRES && !is_error;
 
     if (server->is_forbidden && progress->purpose != PURPOSE_UNDO && !may_have_granted)
         return MOVE_LEAVE;
@@ -47,13 +47,12 @@ static enum move after_reply(const struct policy *policy, const struct move_prog
  * is in flight, so a release is enough to undo its grant. */
 static enum move undo_or_leave(const struct policy *policy, const struct move_progress *progress,
                                bool yes) {
-    if (policy->acquires && yes)
+    if (policy->does == ACQUIRES && yes)
         return MOVE_UNDO_GRANT;
-    return policy->acquires && progress->waits ? MOVE_UNDO_WAIT : MOVE_LEAVE;
+    return policy->does == ACQUIRES && progress->waits ? MOVE_UNDO_WAIT : MOVE_LEAVE;
 }
 
-/* Returns the move that allows for a grant which the server has lost; MOVE_FINISH: there is none.
- */
+/* Returns the move that allows for a grant which the server has lost, or else MOVE_FINISH. */
 static enum move allow_for_loss(const struct policy *policy, const struct move_progress *progress,
                                 const struct move_server *server,
                                 const struct move_result *result) {
@@ -98,9 +97,9 @@ static enum move after_verdict(const struct policy *policy, const struct move_pr
         return undo_or_leave(policy, progress, yes);
     if (result->outcome == FAILED)
         return MOVE_REJECT;
-    if (policy->only_reads && server->is_stale)
+    if (policy->does == ONLY_READS && server->is_stale)
         return MOVE_LEAVE_REPLICA;
-    if (policy->only_reads)
+    if (policy->does == ONLY_READS)
         return server->can_tell_role ? MOVE_ASK_ROLE : MOVE_FINISH;
     if (result->outcome == DONE && server->needs_replicas)
         return MOVE_AWAIT_REPLICAS;

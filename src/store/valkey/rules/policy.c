@@ -7,12 +7,12 @@
 
 /* clang-format off */
 const struct policy policies[POLICIES] = {
-    [REQ_ACQUIRE]     = {.script = LUA_ACQUIRE, .ack = ACK_GRANT, .acquires = true,
+    [REQ_ACQUIRE]     = {.script = LUA_ACQUIRE, .ack = ACK_GRANT, .does = ACQUIRES,
                          .sets_lease = true, .heeds_restart = true},
-    [REQ_WITHDRAW]    = {.script = LUA_WITHDRAW, .withdraws = true},
-    [REQ_RELEASE]     = {.script = LUA_RELEASE, .ack = ACK_RELEASE, BY_HOLDER, .releases = true,
+    [REQ_WITHDRAW]    = {.script = LUA_WITHDRAW, .does = WITHDRAWS},
+    [REQ_RELEASE]     = {.script = LUA_RELEASE, .ack = ACK_RELEASE, BY_HOLDER, .does = RELEASES,
                          .ends_grant = true, .ends_run = true, .spares_keys = true},
-    [POLICY_SUCCESS]  = {.script = LUA_RELEASE, .ack = ACK_WRITE, BY_HOLDER, .releases = true,
+    [POLICY_SUCCESS]  = {.script = LUA_RELEASE, .ack = ACK_WRITE, BY_HOLDER, .does = RELEASES,
                          .ends_grant = true, .ends_run = true, .spares_keys = true},
     [REQ_EXTEND]      = {.script = LUA_EXTEND, .ack = ACK_ONCE, BY_HOLDER, .sets_lease = true,
                          .keeps_grant = true},
@@ -21,9 +21,9 @@ const struct policy policies[POLICIES] = {
                          .holds_on = true},
     [POLICY_PAUSE]    = {.script = LUA_RESET, .ack = ACK_ONCE, ON_LEASE, .ends_run = true,
                          .pauses = true},
-    [REQ_RENEW]       = {.script = LUA_RENEW, .ack = ACK_RENEWAL, ON_LEASE, .renews = true,
+    [REQ_RENEW]       = {.script = LUA_RENEW, .ack = ACK_RENEWAL, ON_LEASE, .does = RENEWS,
                          .keeps_grant = true},
-    [POLICY_ASK_WHY]  = {.script = LUA_RENEW, .ack = ACK_RENEWAL, ON_LEASE, .renews = true,
+    [POLICY_ASK_WHY]  = {.script = LUA_RENEW, .ack = ACK_RENEWAL, ON_LEASE, .does = RENEWS,
                          .keeps_grant = true, .only_checks = true},
     [REQ_RECOVER]     = {.script = LUA_RECOVER, .ack = ACK_WRITE, .sets_lease = true,
                          .heeds_restart = true, .acts_on_grant = true},
@@ -32,11 +32,11 @@ const struct policy policies[POLICIES] = {
     [REQ_FORGET]      = {.script = LUA_FORGET},
     [REQ_STEER]       = {.script = LUA_STEER, .label = "queue", .ack = ACK_WRITE},
     [REQ_CALL]        = {.script = LUA_MEMBER, .label = "the request"},
-    [REQ_PEEK]        = {.script = LUA_PEEK, .label = "status", .only_reads = true,
+    [REQ_PEEK]        = {.script = LUA_PEEK, .label = "status", .does = ONLY_READS,
                          .heeds_restart = true, .spares_keys = true},
-    [POLICY_CHECK]    = {.script = LUA_PEEK, .label = "status", .only_reads = true, BY_HOLDER,
+    [POLICY_CHECK]    = {.script = LUA_PEEK, .label = "status", .does = ONLY_READS, BY_HOLDER,
                          .keeps_grant = true, .asks_why = true, .spares_keys = true},
-    [REQ_LIST]        = {.script = LUA_LIST, .only_reads = true, .spares_keys = true},
+    [REQ_LIST]        = {.script = LUA_LIST, .does = ONLY_READS, .spares_keys = true},
 };
 /* clang-format on */
 

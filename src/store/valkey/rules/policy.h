@@ -34,8 +34,7 @@ struct policy {
     enum lua script;
     const char *label; /* its name in a message about a server's error; NULL: that of the script */
     enum acknowledgement ack;
-    /* What it does. A row has at most one of these five: */
-    bool acquires, withdraws, renews, releases, only_reads;
+    enum { WRITES_OTHERWISE, ACQUIRES, WITHDRAWS, RENEWS, RELEASES, ONLY_READS } does;
     bool sets_lease; /* after a YES, the token holds the lock for the answer's TTL */
     bool ends_grant; /* so a NO may only mean that an unanswered attempt has done the work */
     bool ends_run;   /* its failure would leave the lock held, so it is retried for longer */

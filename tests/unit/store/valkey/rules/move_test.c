@@ -156,7 +156,7 @@ static const char *find_broken_rule(const struct scene *it) {
 
     if (is_useless && (counts || move == MOVE_RECLAIM || move == MOVE_RECLAIMED))
         return "the answer of a replica or an unusable server counts";
-    if (it->policy->acquires && yes && (is_useless || it->server.is_wrong) &&
+    if (it->policy->does == ACQUIRES && yes && (is_useless || it->server.is_wrong) &&
         move != MOVE_UNDO_GRANT)
         return "a grant stays on such a server";
     if (yes && it->server.needs_replicas && counts && move != MOVE_AWAIT_REPLICAS)
@@ -190,9 +190,8 @@ static void test_table(void) {
         const struct policy *it = &policies[row];
 
         is_whole = is_whole && (it->script == LUA_ACQUIRE) == (row == REQ_ACQUIRE) &&
-                   it->acquires + it->withdraws + it->renews + it->releases + it->only_reads <= 1 &&
                    (!it->sets_lease || it->ack != ACK_NONE) &&
-                   (row > REQ_LIST || it->only_reads == store_only_reads(row));
+                   (row > REQ_LIST || (it->does == ONLY_READS) == store_only_reads(row));
     }
     check(is_whole, "each kind of request has a row, and each lease waits for the replicas");
 }
