@@ -73,6 +73,31 @@ finds() {
     finds '' --match 'shop-*' --failed
 }
 
+@test "a pattern or a list in place of NAME is refused, unless a lock has that name" {
+    own_prefix
+    gives 1 run --note x shop-a -- false
+    for selection in --failed --since=3d --json; do
+        gives 64 history $selection 'shop-*'
+        says 'NAME is not a pattern' "--match 'PATTERN'"
+    done
+    finds shop-a:x --failed --match 'shop-*'
+    gives 64 history --failed shop-a,shop-b
+    says 'NAME is not a list: use one command for each name'
+    for name in 'shop-*' shop-a,shop-b; do
+        gives 1 run --note y "$name" -- false
+        finds "$name:y" --failed "$name"
+    done
+}
+
+@test "list --failed names the command that has this option" {
+    own_prefix
+    gives 1 run shop-a -- false
+    gives 64 list --failed
+    read -ra advice <<<"${stderr##*: vlock }"
+    gives 0 "${advice[@]}"
+    [[ ${lines[1]} == shop-a*' exit 1 '* ]]
+}
+
 @test "--since selects by the end of an event, so it finds a long run that has just failed" {
     own_prefix
     gives 1 run --note early short -- false

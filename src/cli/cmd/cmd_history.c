@@ -11,6 +11,7 @@
 #include "cli/operator/survey.h"
 #include "cli/print.h"
 #include "cli/view/timeline.h"
+#include "conf/plural.h"
 #include "lock/report.h"
 
 struct history_command {
@@ -103,15 +104,19 @@ static enum outcome show_one_lock(struct history_command *h, struct error *why) 
                                  .peek = {.history = &history, .events = &events}};
     struct answer answer;
     enum outcome outcome = context_request(ctx, &peek, &answer, why);
+    bool is_unknown;
 
     if (outcome != DONE)
         return outcome;
     if (store_omits_history(&answer))
         return error_set(why, FAILED, EXIT_UNREACHABLE,
                          "the history cannot be read while the lock's slot is moving: retry soon");
+    is_unknown = report_lock_is_unknown(&answer, &history) && !events.count;
+    if (is_unknown && is_pattern_or_list(ctx->name)) /* --match takes a pattern, but no list */
+        return refuse_pattern_or_list(ctx->name, strchr(ctx->name, '*') != NULL, why);
     if (!add_lock(h, ctx->name, &answer, &history, &events))
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
-    if (report_lock_is_unknown(&answer, &history) && !events.count)
+    if (is_unknown)
         message_note(&ctx->messages,
                      "%s has never seen this lock, or not for 36 days: check the name, the store "
                      "and the prefix",

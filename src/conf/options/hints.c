@@ -146,6 +146,7 @@ static const struct {
     {"l", FOR_CRONTAB, CRONTAB_IS_FILTER},
     {"e", FOR_CRONTAB, CRONTAB_IS_FILTER},
     {"held", FOR_LIST, "list shows held locks by default: leave it out"},
+    {"failed", FOR_STATUS | FOR_LIST, "to see what has failed: vlock history --failed"},
     {"metrics", FOR_LIST, "use --openmetrics"},
     {"o", FOR_STATUS | FOR_LIST, "for JSON: --json"},
     {"output", FOR_STATUS | FOR_LIST, "for JSON: --json"},
