@@ -314,15 +314,26 @@ TEXT
     [ ! -e log ]
 }
 
+# feature_rows: prints the rows of testing.md's table of features.
+feature_rows() { sed -n '/^### One feature/,/^##* [^O]/p' "$TESTS/../docs/contributing/testing.md" | grep '^| `'; }
+
 @test "each suite that testing.md lists for a feature exists, and uses that feature" {
-    sed -n '/^### One feature/,/^##* [^O]/p' "$TESTS/../docs/contributing/testing.md" | grep '^| `' | tr -d '`,' >rows
-    has rows '| once |'
-    while IFS='|' read -r _ feature words suites _; do
-        for suite in $suites; do
-            echo "$feature: $suite"
-            grep -qwFf <(xargs -n 1 printf '%s\n' <<<"$words") "$TESTS"/*/"$suite.bats"
-        done
+    feature_rows >rows
+    has rows '| `once` |'
+    while IFS='|' read -r _ feature subject suites _; do
+        echo "$feature"
+        files=()
+        for suite in ${suites//,/}; do files+=("$TESTS"/*/"$suite.bats"); done
+        ls "${files[@]}" >/dev/null
+        [[ $subject == *'`'* ]] || continue
+        grep -o '`[^`]*`' <<<"$subject" | tr -d '`' >words
+        grep -LwFf words "${files[@]}" | diff /dev/null -
     done <rows
+}
+
+@test "each suite has a row in testing.md's table of features" {
+    feature_rows | cut -d '|' -f 4 | tr -s ', ' '\n' >listed
+    basename -s .bats "$TESTS"/*/*.bats | grep -vxFf listed | sed 's/$/.bats has no row/' | diff /dev/null -
 }
 
 @test "--label runs only the tests with that label" {
