@@ -311,6 +311,7 @@ static inline bool run_store(int span_ms, struct store_event *out) {
         if (servers.until_ms && elapsed_ms() >= servers.until_ms)
             servers = servers.then ? *servers.then : (struct servers){.until_ms = 0};
         stpcpy(out->answer.whose, "left over");
+        store_after_sleep(store, &pollset);
         if (store_next(store, out))
             return true;
         if (!*seen.first_error.text)
