@@ -111,7 +111,6 @@ enum replica_move replica_next_move(const struct replica_write *write,
                                     const struct replica_view *view, int64_t now_ms) {
     unsigned needed = replica_count_needed(write, view), copies = count_copies(write, view);
     bool is_stalled = copies < needed, is_patient = may_keep_waiting(write, now_ms);
-    enum replica_move again = write->is_ending ? REPLICA_GIVE_UP : REPLICA_REPEAT;
 
     if (write->min_replicas && !write->waited_ms)
         return REPLICA_WAIT;
@@ -128,7 +127,7 @@ enum replica_move replica_next_move(const struct replica_write *write,
     if (is_stalled && is_patient && !may_rely_on_sentinels(write, view, now_ms))
         return write->is_ending ? REPLICA_GIVE_UP : REPLICA_WATCH;
     if (may_be_from_replaced_primary(write, view, now_ms) && is_patient)
-        return again;
+        return REPLICA_REPEAT; /* that waits for no replica, so an ending process has time for it */
     if (!view->has_sentinels || (!is_stalled && copies >= view->known && !view->is_failing_over))
         return REPLICA_ACCEPT;
     if (view->check.asked_ms < earliest_check_ms(write, view, now_ms))
@@ -136,5 +135,7 @@ enum replica_move replica_next_move(const struct replica_write *write,
     /* A Sentinel may try in vain to fail over for as long as it cannot reach the primary. */
     if (view->check.result == CHECK_DISPUTED && !is_patient)
         return REPLICA_ACCEPT;
-    return view->check.result == CHECK_CONFIRMED ? REPLICA_ACCEPT : again;
+    if (view->check.result == CHECK_CONFIRMED)
+        return REPLICA_ACCEPT;
+    return write->is_ending ? REPLICA_GIVE_UP : REPLICA_REPEAT;
 }

@@ -361,6 +361,9 @@ static void test_late_answer_without_replicas(void) {
           "a prompt answer of a cluster's primary without replicas counts");
     check(replica_next_move(&write, &view, START_MS + 1000) == REPLICA_REPEAT,
           "a late one does not, because the primary may have been replaced meanwhile");
+    write.is_grant = write.is_ending = true;
+    check(replica_next_move(&write, &view, START_MS + 1000) == REPLICA_REPEAT,
+          "a process that is ending asks again too, instead of giving up its acquire");
     write.stalled_since_ms = START_MS - 1000;
     check(replica_next_move(&write, &view, START_MS + 1000) == REPLICA_ACCEPT,
           "but a slow server is asked only once more");
