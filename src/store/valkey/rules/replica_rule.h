@@ -37,6 +37,8 @@ enum {
     /* With default settings, Sentinels notice a lost primary after 30 s, and a cluster after up to
      * 22.5 s. */
     REPLICA_STALL_MS = 35000,
+    /* the time that a request gets after a stall, to reach a primary that is just being replaced */
+    REPLICA_AFTER_STALL_MS = 10000,
     /* how long the number of replicas and the Sentinels' answer are reused for further requests */
     REPLICA_FRESH_MS = 1000,
     /* An answer that takes this long may be from a primary that was replaced meanwhile. */
