@@ -25,5 +25,6 @@ enum { SLOTS_MAX = 65535 };
 /* The maximum TTL, 2^53 ms: Lua numbers are doubles, which hold integers exactly up to that
  * value. */
 #define TTL_MAX_MS ((int64_t)1 << 53)
+#define SERIAL_MAX ((uint64_t)1 << 53) /* the greatest --serial, for the same reason */
 
 #endif

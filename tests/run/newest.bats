@@ -32,7 +32,7 @@ setup_file() { start_store "$(store_of_this_file)"; }
 
 # bats test_tags=same
 @test "a serial is a number from 0 to 2^53" {
-    for serial in 9007199254740993 -1 1.5 v7 ''; do refused 'bad --serial' run --serial="$serial" "$K" true; done
+    for serial in 9007199254740993 -1 1.5 v7 ''; do refused 'in --serial' run --serial="$serial" "$K" true; done
 }
 
 @test "a smaller serial is superseded even if it starts later or uses --preempt" {

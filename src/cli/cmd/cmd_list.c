@@ -5,12 +5,11 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/duration.h"
-#include "base/text.h"
 #include "cli/command.h"
 #include "cli/operator/survey.h"
 #include "cli/print.h"
 #include "cli/view/list.h"
+#include "conf/settings.h"
 #include "lock/holder.h"
 #include "lock/last_result.h"
 
@@ -50,13 +49,9 @@ static int64_t rank_by_waiters(const struct answer *answer) {
     return -(int64_t)answer->queue.waiting;
 }
 
-static const struct {
-    const char *name;
-    ranking *rank;
-} orders[] = {{"name", rank_by_name},
-              {"held", rank_by_time_held},
-              {"left", rank_by_time_left},
-              {"waiting", rank_by_waiters}};
+/* In the order of the choices of --sort. */
+static ranking *const orders[] = {rank_by_name, rank_by_time_held, rank_by_time_left,
+                                  rank_by_waiters};
 
 static int compare_locks(const void *a, const void *b) {
     const struct scanned_lock *first = *(struct scanned_lock *const *)a;
@@ -209,17 +204,13 @@ static void report_unlisted_locks(struct list_command *f) {
 
 static enum outcome check_options(const struct options *options, ranking **order,
                                   struct error *why) {
-    const char *sort = options->value[OPT_SORT] ? options->value[OPT_SORT] : "name";
+    unsigned sort = 0;
     int formats = (options->value[OPT_JSON] != NULL) + (options->value[OPT_PLAIN_NAMES] != NULL) +
                   (options->value[OPT_OPENMETRICS] != NULL);
 
-    for (size_t i = 0; i < sizeof orders / sizeof *orders; i++)
-        if (strcmp(orders[i].name, sort) == 0)
-            *order = orders[i].rank;
-    if (!*order)
-        return error_set(why, FAILED, EXIT_USAGE,
-                         "bad --sort '%s': use name, held, left or waiting",
-                         text_cut_password(sort));
+    if (settings_choice(options, OPT_SORT, &sort, why) != DONE)
+        return FAILED;
+    *order = orders[sort];
     if (formats > 1)
         return error_set(why, FAILED, EXIT_USAGE,
                          "--json, --names and --openmetrics: use one of them");
@@ -239,13 +230,8 @@ static enum outcome read_late_option(struct list_command *f, struct error *why) 
     const char *const *given = f->survey.ctx.options->value;
 
     f->late.enabled = given[OPT_LATE] != NULL;
-    if (f->late.enabled && !duration_parse(given[OPT_LATE], &f->late.grace_ms))
-        return error_set(
-            why, FAILED, EXIT_USAGE, "bad value '%s' in --late: %s",
-            text_cut_password(given[OPT_LATE]),
-            duration_error_advice(
-                given[OPT_LATE], true,
-                "use a DUR that is long enough for the slowest job to succeed, as in 5h"));
+    if (settings_duration(f->survey.ctx.options, OPT_LATE, &f->late.grace_ms, why) != DONE)
+        return FAILED;
     if (f->late.enabled && given[OPT_OPENMETRICS])
         return error_set(why, FAILED, EXIT_USAGE,
                          "--late does not work with --openmetrics: use --runs, and alert on "

@@ -24,7 +24,6 @@ static bool write_without_blocking(const void *by, const char *bytes, size_t len
 static enum outcome read_settings(struct session_settings *out, struct context *ctx,
                                   struct error *why) {
     const struct options *options = ctx->options;
-    const char *alive = options->value[OPT_KEEP_ALIVE];
     pid_t process = getppid();
     int64_t wait_ms;
 
@@ -39,7 +38,8 @@ static enum outcome read_settings(struct session_settings *out, struct context *
      * startup. */
     if (settings_wait(options, &wait_ms, why) != DONE || inherited_check_well_formed(why) != DONE)
         return FAILED;
-    if (alive && keeper_watch_process(&ctx->loop, alive, &process, &(int){-1}, why) != DONE)
+    if (options->value[OPT_KEEP_ALIVE] &&
+        keeper_watch_process(&ctx->loop, options, &process, &(int){-1}, why) != DONE)
         return FAILED;
     out->pid = (long)(process > 0 ? process : getpid());
     out->json = options->value[OPT_JSON] != NULL;

@@ -160,7 +160,7 @@ static enum outcome write_option(FILE *to, enum option option, const char *value
         return DONE;
     if (settings_validate_value(option, &setting, why) != DONE)
         return FAILED;
-    if (options_takes_path(row))
+    if (row->type == TYPE_PATH)
         value = path = file_absolute_path(value, "");
     if (!value || (path && is_per_process_path(path))) {
         outcome = error_set(why, FAILED, EXIT_CONFIG,

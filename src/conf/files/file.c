@@ -147,8 +147,8 @@ static enum outcome add_setting(struct file_parser *r, enum option option, const
 
     if (validate_entry_value(r, option, value) != DONE)
         return FAILED;
-    if (options_takes_path(&option_rows[option]) &&
-        !(option == OPT_LOG && strcmp(value, "-") == 0) && !(whole = resolve_path(r, value)))
+    if (option_rows[option].type == TYPE_PATH && !(option == OPT_LOG && strcmp(value, "-") == 0) &&
+        !(whole = resolve_path(r, value)))
         return FAILED;
     /* A repeated map-address line is appended to the earlier value. */
     entry = option == OPT_MAP_ADDRESS ? find_earlier_entry(r, option) : NULL;

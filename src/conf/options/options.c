@@ -8,7 +8,6 @@
 #include <sys/stat.h>
 
 #include "base/duration.h"
-#include "base/limits.h"
 #include "base/text.h"
 #include "conf/options/conflicts.h"
 #include "conf/options/hints.h"
@@ -475,27 +474,14 @@ enum outcome options_resolve_token_env(struct options *options, struct error *wh
                      "without a $");
 }
 
-enum outcome options_holder_limit(const struct options *options, unsigned *limit,
-                                  struct error *why) {
-    const char *slots = options->value[OPT_SLOTS];
-    unsigned long long number = 0;
-
-    if (slots && (!text_parse_number(slots, SLOTS_MAX, &number) || number == 0))
-        return error_set(why, FAILED, EXIT_USAGE, "bad --slots '%s': use a number from 1 to %d",
-                         text_cut_password(slots), SLOTS_MAX);
-    *limit = options->value[OPT_SHARED] ? LIMIT_NONE : (unsigned)number;
-    return DONE;
-}
-
 /* Returns true if `value` does not have the form that the option requires. */
 static bool value_has_wrong_form(enum option option, const char *value) {
-    const char *argument = option_rows[option].argument;
     unsigned long long number;
     int64_t ms;
 
-    if (strcmp(argument, "N") == 0 || strcmp(argument, "PID") == 0)
+    if (option_rows[option].type == TYPE_NUMBER)
         return !text_parse_number(value, UINT64_MAX, &number);
-    if (strcmp(argument, "DUR") == 0 || strcmp(argument, "TTL") == 0)
+    if (option_rows[option].type == TYPE_DURATION)
         return strcmp(value, "none") != 0 && !duration_parse(value, &ms);
     if (option == OPT_ONCE)
         return !strstr(option_rows[option].choices, value) && !duration_parse(value, &ms) &&

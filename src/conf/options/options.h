@@ -158,12 +158,26 @@ enum option {
     OPTIONS
 };
 
+/* What an option's value is. settings.h has one parser for each of the last three types. */
+enum option_type {
+    TYPE_FLAG,     /* no value on the command line; yes or no in a variable or a file */
+    TYPE_TEXT,     /* any text, or one with a syntax of its own, such as a URL or a schedule */
+    TYPE_PATH,     /* the path of a file */
+    TYPE_NUMBER,   /* a whole number from `min` to `max` */
+    TYPE_DURATION, /* a DUR of at least `min` ms, which is 0 or 1 */
+    TYPE_CHOICE    /* one of `choices`; a command follows a choice that ends with ':' */
+};
+
 struct option_row {
-    char letter;          /* the short option, 'u' for -u; 0 if there is none */
-    const char *name;     /* the long option without its dashes, such as "url" */
-    const char *argument; /* the value's name in the help text; NULL: the option takes no value */
+    const char *name; /* the long option without its dashes, such as "url" */
+    char letter;      /* the short option, 'u' for -u; 0 if there is none */
+    bool may_be_none; /* TYPE_DURATION: the value "none" means no limit */
+    enum option_type type;
+    uint64_t min, max;
+    const char *example;  /* TYPE_NUMBER: what a refusal says after the range, or NULL */
+    const char *argument; /* the value's name in the help text; NULL for TYPE_FLAG */
+    const char *choices;  /* the values that shells complete, separated by blanks, or NULL */
     const char *variable; /* the environment variable for it, or NULL */
-    const char *choices;  /* the possible values, separated by blanks, or NULL */
     option_uses commands; /* the commands that accept the option, and its flags */
     const char *help;
     /* required with IN_CONFIG: the default as `vlock config` shows it, such as "no" or "none" */
@@ -228,17 +242,8 @@ enum option options_find_letter(char letter);
 /* Returns true if `vlock run` has this option, which may be OPTIONS. */
 bool options_is_of_run(enum option option);
 
-/* Returns true if the option's value is a file path. */
-bool options_takes_path(const struct option_row *row);
-
 /* Returns true if the value of the option is a password. */
 bool options_is_password(enum option option);
-
-/* Reads --shared and --slots into *limit, the maximum number of holders as in struct request: N for
- * --slots N, LIMIT_NONE for --shared, and 0 without either. Returns FAILED with exit status 64 for
- * a bad N. */
-enum outcome options_holder_limit(const struct options *options, unsigned *limit,
-                                  struct error *why);
 
 /* Writes the option's name as the user typed it, "--url" or "-u". For an implied option, writes the
  * option that implies it. */

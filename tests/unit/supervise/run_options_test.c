@@ -131,7 +131,7 @@ static void test_signals_refused(void) {
     for (size_t i = 0; i < sizeof none / sizeof *none; i++) {
         snprintf(line, sizeof line, "--signal=%s", none[i]);
         snprintf(sentence, sizeof sentence,
-                 "unknown signal '%s' in --signal: use a name such as TERM or INT, or a number "
+                 "bad value '%s' in --signal: use a name such as TERM or INT, or a number "
                  "from 1 to 64",
                  none[i]);
         refused(line, 60000, sentence);
@@ -154,13 +154,13 @@ static void test_durations_refused(void) {
     for (size_t i = 0; i < 3; i++)
         for (size_t j = 0; j < sizeof bad / sizeof *bad; j++) {
             snprintf(line, sizeof line, "--%s=%s", options[i], bad[j]);
-            snprintf(sentence, sizeof sentence, "bad DUR '%s' in --%s: %s", bad[j], options[i],
+            snprintf(sentence, sizeof sentence, "bad value '%s' in --%s: %s", bad[j], options[i],
                      j < LESS ? "it must be more than 0: use 1ms to 104249991d"
                               : "use a number with ms, s, m, h or d, as in 1.5s or 1h30m");
             refused(line, 60000, sentence);
         }
     refused("--kill-after=0.0001", 60000,
-            "bad DUR '0.0001' in --kill-after: it must be whole milliseconds, from 1ms to "
+            "bad value '0.0001' in --kill-after: it must be whole milliseconds, from 1ms to "
             "104249991d");
 }
 
