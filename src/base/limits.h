@@ -19,6 +19,8 @@ enum {
 enum { SLOTS_MAX = 65535 };
 #define LIMIT_NONE UINT_MAX
 
+enum { TRIES_MAX = 10 }; /* the greatest --tries: a store keeps that many failures of a lock */
+
 /* The TTL of a lock that never expires, in requests and replies. A TTL of 0 never means "no
  * expiry". */
 #define TTL_NONE INT64_MAX

@@ -89,6 +89,8 @@ static const struct conflict {
      "each decides what becomes of background processes" USE_ONE},
     {OF(OPT_OVERLAP), OF(OPT_LOCK, OPT_ON_LOST), NULL,
      "with --overlap the command runs without a lock" USE_ONE},
+    {OF(OPT_TRIES), OF(OPT_OVERLAP), NULL,
+     "with --overlap the command starts only once in a period, even if it fails" USE_ONE},
     {OF(OPT_PREEMPT), OF(OPT_ON_LOST), outlives_its_lock,
      "with 'warn', a later run could not stop this one, and would run beside it: leave out "
      "--on-lost, or use --latest"},
