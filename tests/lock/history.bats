@@ -76,7 +76,7 @@ events_are() {
         gives 0 acquire "${form[@]}" --keep-alive=$owner --note $ending --token-file token "$K"
         case $ending in
         released) gives 0 release --token-file token "$K" ;;
-        signalled) kill "$(keepers_of $owner)" && await_keepers ;;
+        signalled) kill -INT "$(keepers_of $owner)" && await_keepers ;;
         failed) gives 2 run --token-file token "$K" -c 'exit 2' ;;
         esac
         kill $owner
