@@ -1,5 +1,7 @@
 /* starved_test.c - every store lets its owner get back to poll(), even if the process is so slow
  * that each timer is due again before the others have been served. */
+#include <time.h>
+
 #include "store/local/local.h"
 
 enum {
