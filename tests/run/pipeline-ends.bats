@@ -1,12 +1,12 @@
 #!/usr/bin/env bats
-# However vlock ends `dump | load`, the loader gets its signal before it sees the end of its input, and nothing stays stopped.
+# However vlock ends `dump | load`, the loader gets its signal before it sees the end of its input, and each program can clean up.
 # shellcheck disable=SC2016 # an inner shell expands the quoted code
 
 load ../lib/helpers
 load ../lib/trees
 
 # slow.so turns the race into a certainty. It makes vlock wait after each signal that can end a process. So that a busy
-# machine cannot use up the time for the freeze, the clock stands still from the first SIGSTOP until the event loop sleeps.
+# machine cannot use up the pipe helper's time, the wait for it is longer, and its clock is $SLOWER times slower.
 setup_file() {
     start_store valkey
     gcc -shared -fPIC -o "$BATS_FILE_TMPDIR/slow.so" -xc - -ldl <<'C'
@@ -14,19 +14,21 @@ setup_file() {
 #include <dlfcn.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdlib.h>
 #include <sys/syscall.h>
 #include <time.h>
 #define NEXT(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
-static struct timespec frozen_at;
+static int awaits_helper, is_helper;
 int clock_gettime(clockid_t id, struct timespec *now) {
     int result = NEXT(clock_gettime)(id, now);
-    if (id == CLOCK_BOOTTIME && now->tv_sec < frozen_at.tv_sec + 10 && frozen_at.tv_sec)
-        *now = frozen_at;
+    long long ns = (now->tv_sec * 1000000000LL + now->tv_nsec) / (is_helper ? atoi(getenv("SLOWER")) : 1);
+    *now = (struct timespec){ns / 1000000000, ns % 1000000000};
     return result;
 }
 int poll(void *fds, unsigned long count, int timeout_ms) {
-    frozen_at.tv_sec *= !count || !timeout_ms;
-    return NEXT(poll)(fds, count, timeout_ms);
+    int is_longer = awaits_helper && count == 1;
+    awaits_helper = 0;
+    return NEXT(poll)(fds, count, is_longer ? 10000 : timeout_ms);
 }
 long syscall(long number, ...) {
     long a[6];
@@ -37,9 +39,9 @@ long syscall(long number, ...) {
     va_end(list);
     long result = NEXT(syscall)(number, a[0], a[1], a[2], a[3], a[4], a[5]);
     int signo = number == SYS_pidfd_send_signal && result == 0 ? (int)a[1] : 0;
-    if (signo == SIGSTOP && !frozen_at.tv_sec)
-        clock_gettime(CLOCK_BOOTTIME, &frozen_at);
-    if (signo == SIGTERM || signo == SIGINT || signo == SIGKILL)
+    awaits_helper |= number == SYS_clone && result > 0;
+    is_helper |= number == SYS_clone && result == 0;
+    if (signo == SIGTERM || signo == SIGINT || signo == SIGHUP || signo == SIGQUIT || signo == SIGKILL)
         nanosleep(&(struct timespec){.tv_nsec = 100000000}, NULL);
     return result;
 }
@@ -49,28 +51,36 @@ C
 # slowly CMD...: starts CMD, a vlock, with slow.so.
 slowly() {
     cp "$BATS_FILE_TMPDIR/slow.so" .
-    supervised env LD_PRELOAD=./slow.so ASAN_OPTIONS="${ASAN_OPTIONS-}:verify_asan_link_order=0" "$@"
+    supervised env LD_PRELOAD=./slow.so SLOWER="${SLOWER:-10}" ASAN_OPTIONS="${ASAN_OPTIONS-}:verify_asan_link_order=0" "$@"
 }
 
-# start_import TEXT [OPTION...]: starts `sh -c TEXT` under the lock. The loader commits when its input ends.
-start_import() {
+# The loader commits when its input ends.
+write_import() {
     without began committed rolled-back
     echo 'echo row; exec sleep 1000' >dump
-    echo 'trap ": >rolled-back; exit 1" TERM INT; while read -r _; do : >began; done; : >committed' >load
+    echo 'trap ": >rolled-back; exit 1" TERM INT HUP QUIT; while read -r _; do : >began; done; : >committed' >load
     echo 'sh dump; :' >dump.sh
     echo 'sh load; :' >load.sh
+}
+
+# start_import TEXT [OPTION...]: starts `sh -c TEXT` under the lock.
+start_import() {
+    write_import
     slowly "$VLOCK_BIN" run "${@:2}" "$K" -- sh -c "$1"
 }
 
-# importing TEXT [OPTION...]: the same, and waits until the loader has half its input.
-importing() {
-    start_import "$@"
+await_beginning() {
     until_true 30 test -e began
     await_monitoring "$MAIN"
     pause 0.02 # a process that starts in the clock tick of a signal counts as a trap's
 }
 
-# A process that stayed stopped would run no trap, and would be killed with a warning.
+# importing TEXT [OPTION...]: the same, and waits until the loader has half its input.
+importing() {
+    start_import "$@"
+    await_beginning
+}
+
 has_rolled_back() {
     [ ! -e committed ]
     [ -e rolled-back ]
@@ -153,6 +163,147 @@ has_rolled_back() {
     kill -INT "$MAIN"
     ends 130 "$MAIN"
     has_rolled_back
+}
+
+@test "TERM to vlock commits no half of an import that goes through a named pipe" {
+    echo 'exec >fifo; echo row; exec sleep 1000' >dump-to-fifo
+    mkfifo fifo
+    importing 'sh load <fifo & sh dump-to-fifo'
+    kill -TERM "$MAIN"
+    ends 143 "$MAIN"
+    has_rolled_back
+}
+
+@test "HUP and QUIT to vlock commit no half of an import" {
+    ulimit -c 0
+    for signal in HUP QUIT; do
+        write_import
+        slowly "$VLOCK_BIN" run "$K" -c 'sh dump | sh load'
+        await_beginning
+        kill -"$signal" "$MAIN"
+        wait "$MAIN" || : # the status after QUIT depends on the shell
+        has_rolled_back
+    done
+}
+
+@test "vlock stop commits no half of an import below an interactive shell" {
+    write_import
+    echo 'sh dump | sh load' >typed
+    slowly setsid "$VLOCK_BIN" run -t 1h "$K" -- sh -c 'HISTFILE= exec bash --norc -i <typed'
+    await_beginning
+    gives 0 stop --yes "$K"
+    ends 79 "$MAIN"
+    has_rolled_back
+}
+
+@test "vlock stop commits no half of an import that goes through a socket pair" {
+    grep -q '^Seccomp:.0' /proc/self/status || skip 'vlock copies no socket under a seccomp filter'
+    find_python
+    "$PYTHON" -c 'import ctypes, os; assert ctypes.CDLL(None).syscall(438, os.pidfd_open(os.getpid()), 1, 0) >= 0' ||
+        skip 'no pidfd_getfd(2) here'
+    cat >join.py <<'P'
+import socket, subprocess
+near, far = socket.socketpair()
+dump, load = subprocess.Popen(["sh", "dump"], stdout=near), subprocess.Popen(["sh", "load"], stdin=far)
+near.close(), far.close(), load.wait()
+P
+    importing "exec $PYTHON join.py" -t 1h
+    gives 0 stop --yes "$K"
+    ends 79 "$MAIN"
+    has_rolled_back
+}
+
+@test "a reader that ignores the signal is no leftover while its pipe is kept open" {
+    echo 'trap "" TERM; read -r _; : >began; read -r _; : >finished' >pack
+    SLOWER=3 importing 'sh dump | sh pack'
+    kill -TERM "$MAIN"
+    ends 143 "$MAIN"
+    [ -e finished ]
+    [ ! -s err ]
+}
+
+@test "a Python job with threads handles its TERM" {
+    find_python
+    cat >job.py <<'P'
+import concurrent.futures, signal, sys, threading, time
+signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+pool, barrier = concurrent.futures.ThreadPoolExecutor(8), threading.Barrier(8)
+try:
+    list(pool.map(barrier.wait, [None] * 8))
+    open("began", "w").close()
+    time.sleep(1000)
+finally:
+    open("rolled-back", "w").close()
+P
+    for _ in 1 2 3 4; do # a thread that takes the signal wakes nobody, but that is a race
+        importing "$PYTHON job.py | cat"
+        kill -TERM "$MAIN"
+        until_true 3 test -e rolled-back
+        ends 143 "$MAIN"
+    done
+}
+
+@test "a program that waits for TERM in sigwaitinfo or epoll_wait gets no EINTR" {
+    gcc -o waiter -xc - <<'C'
+#include <signal.h>
+#include <stdio.h>
+#include <sys/epoll.h>
+#include <sys/signalfd.h>
+int main(int count, char **words) {
+    struct epoll_event event = {.events = EPOLLIN};
+    int poller = epoll_create1(0);
+    sigset_t term;
+    sigemptyset(&term);
+    sigaddset(&term, SIGTERM);
+    sigprocmask(SIG_BLOCK, &term, NULL);
+    epoll_ctl(poller, EPOLL_CTL_ADD, signalfd(-1, &term, 0), &event);
+    fopen("began", "w");
+    if ((*words[1] == 'e' ? epoll_wait(poller, &event, 1, -1) : sigwaitinfo(&term, NULL)) > 0)
+        fopen("rolled-back", "w");
+}
+C
+    for call in sigwaitinfo epoll_wait; do
+        importing "./waiter $call | cat"
+        kill -TERM "$MAIN"
+        ends 143 "$MAIN"
+        has_rolled_back
+    done
+}
+
+@test "a trap can print its first line into a tee that has died" {
+    echo 'trap "flock tee.lock true; echo rolling back; : >rolled-back; exit 1" TERM
+        while flock -n tee.lock true; do sleep 0.01; done
+        sleep 1000 & : >began; wait' >job
+    SLOWER=1000 importing 'sh job | flock -F tee.lock tee log'
+    kill -TERM "$MAIN"
+    ends 143 "$MAIN"
+    has_rolled_back
+}
+
+# The wrapper's exit orphans its process group. If a member is stopped then, the kernel sends SIGHUP to all.
+@test "a job cleans up although its wrapper sends TERM to vlock and exits" {
+    find_python
+    cat >wrapper.py <<'P'
+import os, pathlib, subprocess, sys, time
+os.setpgid(0, 0)
+run = subprocess.Popen(sys.argv[1:])
+while not os.path.exists("cancel"):
+    time.sleep(0.01)
+stat = pathlib.Path("/proc", pathlib.Path("job.pid").read_text().strip(), "stat")
+run.terminate()
+while not os.path.exists("cleaning") and " T " not in stat.read_text():
+    time.sleep(0.001)
+P
+    echo 'trap ": >cleaning; until [ -e go ]; do sleep 0.01; done; : >rolled-back; exit 1" TERM
+        sleep 1000 & echo $$ >job.pid; wait' >job
+    slowly "$PYTHON" wrapper.py "$VLOCK_BIN" run "$K" -- sh -c 'sh job | cat'
+    until_true 30 test -s job.pid
+    pause 0.02
+    : >cancel
+    ends 0 "$MAIN"
+    : >go
+    until_true 30 nothing_lives
+    [ -e rolled-back ]
 }
 
 # As under `sudo runuser`, root's shell stands between vlock and the deploy. The deploy is therefore not frozen, and dies first.

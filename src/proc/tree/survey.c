@@ -58,10 +58,12 @@ bool tree_has_only_left_by_sudo(struct tree *tree) {
 /* The survey is incomplete if a process ends meanwhile: it may have written to the pipe of a
  * process that we took for a logger, and that is now a filter. It is also incomplete while a killed
  * session leader is still there, as when su(1) has not waited for its shell: until that leader is
- * gone, the work in its session looks like a daemon. */
+ * gone, the work in its session looks like a daemon. So does a filter in another session while a
+ * helper keeps its pipe open. */
 struct tree_survey tree_survey(struct tree *tree, pid_t group) {
     struct tree_survey survey = {.ignored = UINT32_MAX};
     struct kind_set selected = tree->selected;
+    bool keeps_pipes = tree_keeps_pipes_open(tree);
 
     tree->selected =
         (struct kind_set){tree->job.interrupted.before | ALL_BUT_DAEMONS, ALL_BUT_DAEMONS};
@@ -73,7 +75,7 @@ struct tree_survey tree_survey(struct tree *tree, pid_t group) {
         int dir;
 
         survey.is_incomplete |= member->is_killed_leader;
-        if (!tree_walk_open_if_alive(tree, member, &dir, &info))
+        if (!tree_walk_confirm_alive(tree, member, &dir, &info))
             continue;
         found =
             tree_is_from_before_signal(tree, &info) ? &survey.kinds.before : &survey.kinds.after;
@@ -86,7 +88,7 @@ struct tree_survey tree_survey(struct tree *tree, pid_t group) {
         if (dir >= 0)
             close(dir);
     }
-    survey.is_incomplete |= tree->changed || tree->unlisted;
+    survey.is_incomplete |= tree->changed || tree->unlisted || (keeps_pipes && tree->count);
     tree_list_clear(tree);
     tree->selected = selected;
     return survey;

@@ -166,7 +166,7 @@ static const char *used_again_list(const int *to) {
     tree.self = getpid();
     tree_list_clear(&tree); /* as whatever walks does first */
     tree_walk(&tree, 0);
-    if (!tree_walk_open_if_alive(&tree, tree_list_find(&tree, pid), &dir, &info))
+    if (!tree_walk_confirm_alive(&tree, tree_list_find(&tree, pid), &dir, &info))
         return "the child is not found";
     poll(NULL, 0, 20); /* ages are told in hundredths of a second */
     kill(pid, SIGKILL);
@@ -178,7 +178,7 @@ static const char *used_again_list(const int *to) {
         return "nobody has that number";
     if (syscall(SYS_pidfd_send_signal, dir, SIGKILL, NULL, 0) == 0)
         return "the signal arrives somewhere";
-    if (tree_walk_open_if_alive(&tree, tree_list_find(&tree, pid), &dir, &info))
+    if (tree_walk_confirm_alive(&tree, tree_list_find(&tree, pid), &dir, &info))
         return "the stranger is taken for the child";
     return NULL;
 }
