@@ -9,10 +9,22 @@
 # interrupt (setpriv --pdeathsig). So do not start them from a subshell.
 # shellcheck shell=bash
 
+# These replace two functions of bats, which would take a third of the time of a short test. A bats that has other
+# names for them is only slower. The first runs before each command, to note the line for the report of a failure.
+if ((${BATS_TRACE_LEVEL:-0} == 0)); then
+    # shellcheck disable=SC2034,SC2317 # for bats
+    bats_debug_trap() {
+        [[ $1 == "${BATS_TEST_SOURCE-}" && ${BASH_LINENO[0]} != 1 && -z ${BATS_TIMED_OUT-}${BATS_INTERRUPTED-} ]] || return 0
+        BATS_DEBUG_LASTLAST_STACK_TRACE=("${BATS_DEBUG_LAST_STACK_TRACE[@]}")
+        BATS_DEBUG_LAST_STACK_TRACE=("${BASH_LINENO[0]} ${FUNCNAME[1]} $1")
+    }
+fi
+get_mills_since_epoch() { echo $((${EPOCHREALTIME/[^0-9]/} / 1000)); }
+
 bats_require_minimum_version 1.8.0
 
 unset CDPATH # with it, cd prints the directory, and may choose another one
-TESTS=$(cd "${BASH_SOURCE[0]%/*}/.." && pwd)
+[[ ${TESTS-} == /* && $TESTS/lib -ef ${BASH_SOURCE[0]%/*} ]] || TESTS=$(cd "${BASH_SOURCE[0]%/*}/.." && pwd)
 export TESTS BATS_TEST_TIMEOUT=${BATS_TEST_TIMEOUT:-1200}
 # shellcheck source=machine.sh
 . "$TESTS/lib/machine.sh"
@@ -77,8 +89,8 @@ clean_environment() {
 }
 clean_environment
 
-# trace_less: turns off bats' tracing inside functions. Tracing costs half a millisecond for each command, which
-# is a sixth of the time of all tests. record_failure_location shows where a test failed instead.
+# trace_less: turns off bats' tracing inside functions, where most commands run. record_failure_location shows where
+# a test failed instead.
 trace_less() {
     set +T
     trap 'record_failure_location $? || bats_error_trap' ERR

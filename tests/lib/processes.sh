@@ -11,8 +11,7 @@
 list_marked_processes() {
     {
         grep -lzs "^TEST_MARK=$1\(\.\|$\)" /proc/[0-9]*/environ || :
-        [ -z "${2-}" ] || find /proc -maxdepth 2 -name cwd \
-            \( -lname "$2" -o -lname "$2/*" \) 2>/dev/null || :
+        [ -z "${2-}" ] || find /proc/[0-9]*/cwd -prune \( -lname "$2" -o -lname "$2/*" \) 2>/dev/null || :
     } | cut -d / -f 3 | sort -u
 }
 
