@@ -82,12 +82,14 @@ add_custom_command(OUTPUT "${generated}/scripts.h" BYPRODUCTS "${generated}/scri
             "-DFORMS=${CMAKE_BINARY_DIR}/scripts" -P "${CMAKE_SOURCE_DIR}/cmake/embed.cmake"
     DEPENDS ${scripts} "${generated}/scripts.list" cmake/embed.cmake
     COMMENT "Embedding src/store/valkey/scripts/*.lua" VERBATIM)
+add_custom_target(script_headers DEPENDS "${generated}/scripts.h") # all that clang-tidy needs
 
 # Everything but main(), so that unit tests can link to it.
 file(GLOB_RECURSE core CONFIGURE_DEPENDS RELATIVE "${CMAKE_SOURCE_DIR}" "${CMAKE_SOURCE_DIR}/src/*.c")
 list(REMOVE_ITEM core src/main.c)
 list(TRANSFORM core PREPEND "${sources_root}/")
 add_library(vlock_core STATIC ${core} ${script_headers})
+add_dependencies(vlock_core script_headers)
 set_target_properties(vlock_core PROPERTIES LINKER_LANGUAGE C)
 target_include_directories(vlock_core PUBLIC "${sources_root}/src" "${generated}")
 target_link_libraries(vlock_core

@@ -1,12 +1,13 @@
 #!/bin/sh
 # lint.sh [LINTER...]: installs and runs the linters, or only these: clang-format, shellcheck, flake8,
 # luacheck, eslint, actionlint, clang-tidy. The last one takes minutes. The files in lint.exempt are left out.
-# `lint.sh --packages` only prints what it would install, for provide().
+# `lint.sh --packages` only prints what it would install, for provide(). `lint.sh --install` only installs.
 # shellcheck disable=SC2317 # the functions are called by name
 set -eu
 unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../packaging/lib.sh"
+. "$here/lib/timing.sh"
 cd "$here/.."
 have apt-get || provide() { :; } # a linter that is missing then fails with its name
 
@@ -25,7 +26,7 @@ lint_clang_format() {
 
 lint_shellcheck() {
     { echo .ci/run && files_to_lint '*.sh' && files_to_lint '*.bash' && files_to_lint '*.bats'; } |
-        xargs shellcheck -x -P SCRIPTDIR
+        xargs -P "$(nproc)" -n 20 shellcheck -x -P SCRIPTDIR
 }
 
 lint_flake8() { files_to_lint '*.py' | xargs flake8 --max-line-length 120; }
@@ -44,19 +45,15 @@ lint_luacheck() {
 # A node that is not Debian's does not look where Debian's eslint has its modules.
 lint_eslint() { files_to_lint '*.js' | NODE_PATH=/usr/share/nodejs xargs eslint -f unix; }
 
-# Debian has no package of actionlint, so it is downloaded.
 lint_actionlint() {
-    have actionlint || sh packaging/get-actionlint.sh || { say "left out actionlint" && return 0; }
-    PATH=$PATH:$PWD/build/actionlint/bin actionlint .github/workflows/*.yml
+    have actionlint || { say "left out actionlint" && return 0; }
+    actionlint .github/workflows/*.yml
 }
 
 # clang-tidy needs the compile commands and the generated headers of the dev build.
 lint_clang_tidy() {
     has_pinned_version clang-tidy-14 || return 0
-    # shellcheck disable=SC2046 # package names hold no blanks
-    provide need gcc libc6-dev make cmake pkg-config libssl-dev $(sh packaging/get-source.sh --packages) &&
-        sh packaging/get-source.sh && cmake --preset dev >/dev/null &&
-        cmake --build --preset dev --target vlock_core >/dev/null || return
+    cmake --preset dev >/dev/null && cmake --build --preset dev --target script_headers >/dev/null || return
     # -fno-caret-diagnostics also turns off the count of suppressed warnings.
     files_to_lint '*.c' |
         xargs -P "$(nproc)" -n 2 clang-tidy-14 --quiet --extra-arg=-fno-caret-diagnostics -p build/dev
@@ -66,7 +63,11 @@ lint_clang_tidy() {
 packages_of() {
     for linter; do
         case $linter in
-            clang-*) say wish "$linter-14" ;;
+            clang-format) say wish clang-format-14 ;;
+            clang-tidy)
+                say wish clang-tidy-14
+                say need gcc libc6-dev make cmake pkg-config libssl-dev "$(sh packaging/get-source.sh --packages)"
+                ;;
             luacheck) say need lua-check ;;
             actionlint) ;;
             *) say need "$linter" ;;
@@ -80,6 +81,8 @@ if [ "${1-}" = --packages ]; then
     packages_of $linters
     exit
 fi
+only_install=''
+[ "$*" != --install ] || { only_install=yes && shift; }
 # shellcheck disable=SC2086 # words
 [ $# -gt 0 ] || set -- $linters
 for linter; do
@@ -87,13 +90,21 @@ for linter; do
 done
 # shellcheck disable=SC2046 # words
 provide $(packages_of "$@")
+PATH=$PATH:$PWD/build/actionlint/bin
+for linter; do
+    case $linter in
+        actionlint) have actionlint || sh packaging/get-actionlint.sh || : ;; # Debian has no package of it
+        clang-tidy) ! have clang-tidy-14 || sh packaging/get-source.sh ;;
+    esac
+done
+[ -z "$only_install" ] || exit 0
 
 status=0
 for linter; do
-    if "lint_$(echo "$linter" | tr - _)"; then
-        say "done    $linter"
+    if measure "lint_$(echo "$linter" | tr - _)"; then
+        say "done    $linter, $took"
     else
-        say "FAILED  $linter"
+        say "FAILED  $linter, $took"
         status=1
     fi
 done

@@ -105,7 +105,7 @@ C
 repository() {
     mkdir -p repo/tests/{lib,project,unit} repo/packaging bin
     cp "$TESTS"/{run.sh,CMakeLists.txt} repo/tests
-    cp "$TESTS"/lib/{one.sh,leaks.supp,machine.sh,processes.sh,programs.sh,helpers.bash,stores.bash} repo/tests/lib
+    cp "$TESTS"/lib/{one.sh,leaks.supp,machine.sh,processes.sh,programs.sh,timing.sh,helpers.bash,stores.bash} repo/tests/lib
     cat >repo/packaging/lib.sh <<'SH'
 say() { printf '%s\n' "$*"; }
 die() { say "$*" >&2 && exit 1; }
@@ -354,13 +354,46 @@ feature_rows() { sed -n '/^### One feature/,/^##* [^O]/p' "$TESTS/../docs/contri
     [ "$status" -eq 1 ]
 }
 
+# add_ci_script: adds .ci/run to the repository. Its run.sh and lint.sh print how they were called, and fail if that
+# text is $FAILING.
+add_ci_script() {
+    install -D "$TESTS/../.ci/run" repo/.ci/run
+    echo 'make_scratch() { scratch=.; }; localedef() { :; }' >>repo/packaging/lib.sh
+    for script in run lint; do
+        echo "set -- $script"' "$@"; echo "$*"; [ "$*" != "${FAILING-}" ]' >repo/tests/$script.sh
+    done
+}
+
+@test ".ci/run fails if any of its phases does, and names that phase" {
+    repository
+    add_ci_script
+    for case in "lint --install:the linters' installation" 'lint:the linters' 'run:the quick run' 'run --rest:the rest'; do
+        FAILING=${case%:*} observe sh repo/.ci/run
+        [ "$status" -eq 1 ]
+        [[ $(grep ^FAILED <<<"$output") =~ ^"FAILED  ${case#*:}, "[0-9]+' s'[^$'\n']*$ ]]
+    done
+    observe sh repo/.ci/run
+    [ "$status/$stderr" = 0/ ]
+}
+
+@test ".ci/run lints beside the tests at a low priority, and a signal ends the linters too" {
+    repository
+    add_ci_script
+    echo '[ $# -gt 0 ] || { sleep 1000 & echo $! >linter; wait; }' >repo/tests/lint.sh
+    echo 'until [ -s linter ]; do sleep 0.1; done; : >"tested$*"' >repo/tests/run.sh
+    background sh repo/.ci/run
+    until_true 30 test -e repo/tested--rest
+    [[ $(ps -o cls=,ni= -p "$(<repo/linter)") == *@(IDL|19)* ]]
+    kill $!
+    ends 143 $!
+    until_true 5 is_no_more "$(<repo/linter)"
+}
+
 @test "the parallel jobs of the workflow together run all that .ci/run runs" {
     repository
     (cd "$TESTS" && cp --parents ./*/*.bats "$OLDPWD/repo/tests")
-    install -D "$TESTS/../.ci/run" repo/.ci/run
-    echo 'make_scratch() { scratch=.; }; localedef() { :; }' >>repo/packaging/lib.sh
-    for script in run lint; do echo "echo $script \"\$@\"" >repo/tests/$script.sh; done
-    [ "$(sh repo/.ci/run | paste -sd,)" = 'lint,run,run --rest' ]
+    add_ci_script
+    [ "$(sh repo/.ci/run | grep -E '^(lint|run)' | paste -sd,)" = 'lint --install,run,run --rest,lint' ]
     has "$TESTS/../.github/workflows/ci.yml" 'run: sh .ci/run ${{ matrix.part }}'
     sed -n 's/^ *part: \[\(.*\)\]$/\1/p' "$TESTS/../.github/workflows/ci.yml" | tr -d , | xargs -n 1 sh repo/.ci/run | sort >parts
     for build in release asan; do registered rest $build; done |
@@ -643,6 +676,16 @@ crowds_are_skipped() {
     runs VLOCK_TEST_JOBS=1
     [[ $(tail -n 6 <<<"$output") == *$'it needs root\nfailed in release/first.bats:\nnot ok 1 it fails'* ]]
     [ "$status/$last" = '1/3 passed, 1 failed, 1 skipped' ]
+}
+
+@test "a long run names its ten slowest jobs, the slowest first" {
+    repository
+    for number in {1..11}; do put $number.bats '' any; done
+    echo 'echo 0 0 0 >"$(mkdir -p "$1/tests/results"; echo "$1/tests/results/$2.count")"
+        echo "ok      release/$2: 1 ok, ${2%.*} s, $((20 - ${2%.*})) s of a processor"' >repo/tests/lib/one.sh
+    runs VLOCK_TEST_BUILDS=release --rest
+    sed '1,/^the ten slowest:$/d; $d' <<<"$output" | tr -s ' ' >got
+    for number in {11..2}; do echo " $number s, $((20 - number)) s of a processor: release/$number.bats"; done | diff - got
 }
 
 @test "a suite that did not run has failed" {
