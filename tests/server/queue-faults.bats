@@ -86,6 +86,29 @@ pids_are() {
     leave A
 }
 
+# drop_from_queue PLACE: does what a script does to a waiter whose connection is broken.
+drop_from_queue() { cli zremrangebyrank "$(beside "$K" queue)" $(($1 - 1)) $(($1 - 1)) >/dev/null; }
+
+@test "a waiter that has missed its promotion gets that place back, behind a later promotion and a pause" {
+    own_server
+    take -t 10m "$K"
+    for label in A B C D E; do line_up $label "$K"; done
+    stop_them C D E
+    for label in E D; do gives 0 queue --promote "$(name_of $label)" "$K"; done
+    drop_from_queue 1
+    drop_from_queue 1
+    gives 0 queue --remove "$(name_of A)" "$K"
+    gives 0 queue --promote "$(name_of C)" "$K"
+    drop_from_queue 1
+    background "$VLOCK_BIN" pause --for 1h "$K"
+    WAITER[pause]=$!
+    until_true 20 pids_are pause B
+    go_on C D E
+    until_true 20 pids_are pause C D E B
+    gives 0 queue --clear --yes "$K"
+    for label in A B C D E; do was_removed $label; done
+}
+
 has_asked() { [ "$(asked "$1")" -gt 0 ]; }
 
 @test "a promoted waiter keeps its place if the server loses the queue, and passes no grace period" {

@@ -72,10 +72,11 @@ local function promote(all)
     return
   end
   count = 1
-  steering.note_promoted(chosen.id, chosen.ticket)
+  local before = steering.front(all[1].ticket) - passed - 1
   for at = 1, passed do
     local it = at < passed and all[at] or chosen
-    call('ZADD', keys.queue, digits(all[at].ticket - 1), it.id)
+    steering.note_promoted(call, it.id, it.ticket, before + at)
+    call('ZADD', keys.queue, digits(before + at), it.id)
     wake(it)
   end
 end

@@ -2,7 +2,8 @@
 --
 -- Reads and writes these fields of the fence hash, each with the newest entry first:
 --       removed   'ID ID =NAME ' for each removal: the waiters' request ids, and the operator
---       promoted  'ID TICKET ' for each promotion: the ticket with which the waiter had arrived
+--       promoted  'ID TICKET =NEW ' for each waiter that was moved ahead: the ticket with which it
+--                 had arrived, and its new one. 4.1.0 writes no '=NEW '
 -- Relies on: an acquire that waits to call tell_if_removed() before it changes anything. A waiter
 -- that is merely missing from the queue joins it again.
 
@@ -26,17 +27,44 @@ local function steering_of(lock)
     return at and true
   end
 
-  -- Returns when the waiter that now has `ticket` arrived, in microseconds.
-  function steering.arrival(request_id, ticket)
+  local function read_promoted()
     promoted = promoted or try('HGET', keys.fences, 'promoted') or ''
-    local _, at = string.find(promoted, request_id .. ' ', 1, true)
-    return tonumber(at and string.match(promoted, '^(%d+) ', at + 1) or ticket)
+    return promoted
   end
 
-  function steering.note_promoted(request_id, ticket)
-    local entry = request_id .. ' ' .. digits(steering.arrival(request_id, ticket)) .. ' '
-    keys.write(call, 'HSET', 'promoted', entry .. string.sub(promoted, 1, PROMOTED_BYTES))
-    keys.write(call, 'PEXPIRE', keys.kept)
+  local function match_promotion(request_id, pattern)
+    local _, at = string.find(read_promoted(), request_id .. ' ', 1, true)
+    return at and string.match(promoted, pattern, at + 1)
+  end
+
+  -- Returns when the waiter that now has `ticket` arrived, in microseconds.
+  function steering.arrival(request_id, ticket)
+    return tonumber(match_promotion(request_id, '^(%d+) ') or ticket)
+  end
+
+  -- Returns the ticket of a caller that comes back with `ticket`. It may have been dropped from the
+  -- queue before it has heard of its promotion.
+  function steering.newest_ticket(ticket)
+    local new = match_promotion(id, '^%d+ =(%d+) ')
+    return new and tonumber(new) < tonumber(ticket) and new or ticket
+  end
+
+  -- Returns the least of `ticket` and those of all promotions. Whoever goes to the front needs a
+  -- ticket below that, because a promoted waiter that is missing from the queue may come back.
+  function steering.front(ticket)
+    for new in string.gmatch(read_promoted(), ' =(%d+) ') do
+      ticket = math.min(ticket, tonumber(new))
+    end
+    return ticket
+  end
+
+  -- `run` is call or try.
+  function steering.note_promoted(run, request_id, ticket, new_ticket)
+    local arrival = digits(steering.arrival(request_id, ticket))
+    promoted = request_id .. ' ' .. arrival .. ' =' .. digits(new_ticket) .. ' ' ..
+      string.sub(promoted, 1, PROMOTED_BYTES)
+    keys.write(run, 'HSET', 'promoted', promoted)
+    keys.write(run, 'PEXPIRE', keys.kept)
   end
 
   return steering
