@@ -71,6 +71,7 @@ pass_through() {
     [ "${#lines[@]}" = 3 ]
     gives 0 queue --json "$K"
     jq -e --arg name "$K" '.version == 1 and .name == $name and .waiting == 2' <<<"$output"
+    [[ $(jq -r '.waiters[1].waiter' <<<"$output") == "$(name_of B)"/???????? ]]
     is_so "$K" ".waiters == $(jq -c .waiters <<<"$output")"
     leave H
     pass_through A B
@@ -100,10 +101,14 @@ pass_through() {
     gives 0 queue --json "$K"
     before=$output
     gives 0 queue --promote "$(name_of C)" "$K"
-    says "promoted $(name_of C)"
+    says "promoted $(name_of C)" '2 waiters that came earlier will still run'
+    gives 0 queue --promote "$(name_of A)" "$K"
+    hides earlier
     gives 0 queue --promote "$(name_of D)" "$K"
+    says '3 waiters that came earlier'
     gives 0 queue --promote "$(name_of C)" "$K"
     gives 0 queue --promote "$(name_of C)" "$K"
+    says '2 waiters that came earlier'
     queue_is C D A B
     jq -e --argjson before "$before" '(.waiters | sort_by(.pid)) == ($before.waiters | sort_by(.pid))' <<<"$output"
     is_so "$K" ".holder.pid == ${WAITER[H]}"
@@ -120,6 +125,7 @@ pass_through() {
     line_up C "$K"
     pause_waits
     gives 0 queue --promote "$(name_of B)" "$K"
+    says '1 waiter that came earlier'
     queue_is pause B A C
     leave H
     ends 0 "${WAITER[pause]}"
@@ -241,6 +247,21 @@ pass_through() {
     gives 0 queue --remove "$(name_of A)" "$K-2"
     was_removed A
     is_so "$K-1" '.held == false and .last_run == null'
+    leave H
+}
+
+@test "an empty queue says that a job with -l may wait for another lock, and list shows that lock" {
+    steers
+    enter H "$K-1"
+    AT=$K-1 line_up A -l "$K-1" -l "$K-2"
+    for known in no yes; do
+        [ $known = no ] || gives 0 run "$K-2" -- true
+        gives 0 queue --clear --yes "$K-2"
+        says 'job with -l may wait for another lock' "'vlock list'"
+    done
+    gives 0 list --json "$K-*"
+    gives 0 queue --clear --yes "$(jq -r '.locks[] | select(.waiting > 0).name' <<<"$output")"
+    was_removed A
     leave H
 }
 
@@ -369,9 +390,13 @@ clear_on_terminal() {
     gives 64 queue --remove github-actions:1 "$K"
     says 'several waiters'
     [[ $(name_at 2) == github-actions:1/* ]]
-    gives 0 queue --remove "$(name_at 2)" "$K"
+    gives 0 queue --json "$K"
+    mapfile -t names < <(jq -r '.waiters[].waiter' <<<"$output")
+    [ "${names[*]}" = "$(name_at 1) $(name_at 2) $(name_at 3)" ]
+    gives 0 queue --remove "${names[1]}" "$K"
     was_removed B
     [ "$(name_at 1)" = github-actions:1 ]
+    gives 0 queue --promote "${names[0]}" "$K"
     gives 0 queue --promote "$(name_at 2)" "$K"
     leave H
     pass_through C A
@@ -415,9 +440,10 @@ clear_on_terminal() {
     leave H
 }
 
-@test "a waiter of the last release is listed, but neither promoted nor removed" {
+# bats test_tags=all
+@test "a waiter of 4.0.0, which would come back and run, is neither promoted nor removed" {
     steers
-    use_release "$LAST"
+    use_release 017d2554
     enter H "$K"
     line_up A "$K"
     PROGRAM=$OLD line_up B "$K"
@@ -440,15 +466,17 @@ clear_on_terminal() {
     steers
     use_release "$LAST"
     PROGRAM=$OLD enter H "$K"
-    line_up A "$K"
+    PROGRAM=$OLD line_up A "$K"
     PROGRAM=$OLD line_up B "$K"
     line_up C "$K"
+    since=$("$VLOCK_BIN" queue --json "$K" | jq '.waiters[2].since')
     [ "$STORE" = old-redis ] || stop_them A
     gives 0 queue --remove "$(name_of A)" "$K"
     gives 0 queue --promote "$(name_of C)" "$K"
     PROGRAM=$OLD line_up D "$K"
-    old is_so "$K" "[.waiters[].pid] == [${WAITER[C]}, ${WAITER[B]}, ${WAITER[D]}]"
+    old is_so "$K" "[.waiters[].pid] == [${WAITER[C]}, ${WAITER[B]}, ${WAITER[D]}] and .waiters[0].since == $since"
     old gives 0 history "$K"
+    hides damage
     leave H
     pass_through C B D
     [ "$STORE" = old-redis ] || go_on A

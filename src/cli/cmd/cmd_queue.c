@@ -19,8 +19,9 @@
 #include "lock/report.h"
 #include "lock/token.h"
 
-#define RISK    "each of them gives up without running its command"
-#define TOO_OLD "an older vlock, which cannot be promoted or removed"
+#define RISK       "each of them gives up without running its command"
+#define TOO_OLD    "an older vlock, which cannot be promoted or removed"
+#define OTHER_LOCK "A job with -l may wait for another lock, which 'vlock list' shows"
 
 struct queue_command {
     struct context ctx;
@@ -30,7 +31,8 @@ struct queue_command {
     unsigned listed; /* how many of details->waiters are filled in */
 
     struct steer steer;
-    const char *waiter; /* the value of --promote or --remove; otherwise NULL */
+    const char *waiter;          /* the value of --promote or --remove; otherwise NULL */
+    const struct waiter *chosen; /* its entry in details->waiters */
     char ids[RUN_LOCKS_MAX * REQUEST_ID_BYTES + 1];
 };
 
@@ -53,10 +55,10 @@ static void note_empty_queue(const struct queue_command *q) {
     if (report_lock_is_unknown(&q->answer, &q->details->history))
         message_note(&q->ctx.messages,
                      "%s has never seen this lock, or not for 36 days: check the name, the store "
-                     "and the prefix",
+                     "and the prefix. " OTHER_LOCK,
                      q->ctx.address.display);
     else
-        message_note(&q->ctx.messages, "nobody is waiting");
+        message_note(&q->ctx.messages, "nobody is waiting. " OTHER_LOCK);
 }
 
 static enum outcome print_queue(const struct queue_command *q, struct error *why) {
@@ -94,10 +96,10 @@ static enum outcome explain_missing_waiter(const struct queue_command *q, struct
     const char *state = strchr(q->waiter, '/')
                             ? "is not in the queue, so it has got the lock or has left"
                             : "is not in the queue, so it has left or has never waited";
-    char name[QUEUE_NAME_BYTES];
+    char name[REPORT_NAME_BYTES];
 
     for (unsigned i = 0; i < report_count_holders(&q->answer, q->details->holders); i++)
-        if (strcmp(queue_name(name, q->details->holders[i].token, NULL), q->waiter) == 0)
+        if (strcmp(report_waiter_name(name, q->details->holders[i].token, NULL), q->waiter) == 0)
             return error_set(why, LOST, EXIT_NOT_OWNED, "%s has the lock already, and was not %s%s",
                              name, past_participle(q),
                              q->steer.action == STEER_REMOVE ? ": 'vlock stop' ends a holder" : "");
@@ -111,10 +113,10 @@ static enum outcome explain_missing_waiter(const struct queue_command *q, struct
 /* Collects the ids of the waiter that the operator has named: one, or one for each slot. */
 static enum outcome choose_waiter(struct queue_command *q, struct error *why) {
     const struct waiter *first = q->details->waiters, *end = first + q->listed, *chosen = NULL;
-    char name[QUEUE_NAME_BYTES];
+    char name[REPORT_NAME_BYTES];
 
     for (const struct waiter *it = first; it < end; it++) {
-        queue_name(name, it->token, strchr(q->waiter, '/') ? it->id : NULL);
+        report_waiter_name(name, it->token, strchr(q->waiter, '/') ? it->id : NULL);
         if (strcmp(name, q->waiter) != 0)
             continue;
         if (chosen && !queue_is_same_waiter(chosen, it))
@@ -126,6 +128,7 @@ static enum outcome choose_waiter(struct queue_command *q, struct error *why) {
     }
     if (!chosen)
         return explain_missing_waiter(q, why);
+    q->chosen = chosen;
     for (const struct waiter *it = first; it < end; it++)
         if (queue_is_same_waiter(chosen, it))
             strncat(q->ids, it->id, sizeof q->ids - 1 - strlen(q->ids));
@@ -151,7 +154,7 @@ static unsigned choose_all_waiters(struct queue_command *q) {
 
 static enum outcome confirm_clear(struct queue_command *q, unsigned count, struct error *why) {
     enum { MAX_SHOWN = 20 };
-    char name[QUEUE_NAME_BYTES], note[HOLDER_NOTE_BYTES];
+    char name[REPORT_NAME_BYTES], note[HOLDER_NOTE_BYTES];
 
     if (q->ctx.options->value[OPT_YES])
         return DONE;
@@ -163,7 +166,8 @@ static enum outcome confirm_clear(struct queue_command *q, unsigned count, struc
         const struct waiter *it = &q->details->waiters[i];
 
         if (!store_is_waiting_pause(it->token))
-            message_warning(&q->ctx.messages, "waiting: %s%s", queue_name(name, it->token, NULL),
+            message_warning(&q->ctx.messages, "waiting: %s%s",
+                            report_waiter_name(name, it->token, NULL),
                             holder_format_note(note, it->token, it->user));
     }
     message_warning(&q->ctx.messages, "%u waiting: if you clear the queue, " RISK, count);
@@ -196,14 +200,32 @@ static enum outcome report_clear(const struct queue_command *q, const struct ste
         message_note(&q->ctx.messages, "removed %u waiter%s", done->count,
                      done->count == 1 ? "" : "s");
     else if (q->listed && store_is_waiting_pause(q->details->waiters->token))
-        message_note(&q->ctx.messages, "only a pause is waiting: to remove that, use --remove");
+        message_note(&q->ctx.messages,
+                     "only a pause is waiting: to remove that, use --remove. " OTHER_LOCK);
     else
         note_empty_queue(q);
     return DONE;
 }
 
+/* Returns how many jobs have arrived before the promoted waiter, and are now behind it. */
+static unsigned count_passed_jobs(const struct queue_command *q) {
+    const struct waiter *first = q->details->waiters, *chosen = q->chosen;
+    unsigned count = 0;
+
+    for (const struct waiter *it = first; it < first + q->listed; it++) {
+        if (!store_is_waiting_pause(it->token))
+            count += it->since_ms < chosen->since_ms ||
+                     (it->since_ms == chosen->since_ms && it < chosen);
+        else if (it < chosen)
+            count = 0; /* the pause and those before it stay ahead */
+    }
+    return count;
+}
+
 static enum outcome report_one_waiter(struct queue_command *q, const struct steered *done,
                                       struct error *why) {
+    unsigned passed = q->steer.action == STEER_PROMOTE ? count_passed_jobs(q) : 0;
+
     if (done->is_shared)
         return error_set(why, FAILED, EXIT_USAGE,
                          "%s was not promoted, because the lock is used with --shared or --slots, "
@@ -215,7 +237,13 @@ static enum outcome report_one_waiter(struct queue_command *q, const struct stee
                                                          : "use --remove for those ahead of it");
     if (!done->count)
         return read_queue(q, why) == DONE ? explain_missing_waiter(q, why) : FAILED;
-    message_note(&q->ctx.messages, "%s %s", past_participle(q), q->waiter);
+    if (passed)
+        message_note(&q->ctx.messages,
+                     "promoted %s. %u waiter%s that came earlier will still run afterwards: to "
+                     "prevent that, use --remove",
+                     q->waiter, passed, passed == 1 ? "" : "s");
+    else
+        message_note(&q->ctx.messages, "%s %s", past_participle(q), q->waiter);
     return DONE;
 }
 

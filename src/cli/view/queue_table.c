@@ -1,4 +1,4 @@
-/* queue_table.c - names the waiters of a lock, and prints them as a table. */
+/* queue_table.c - prints the waiters of a lock as a table. */
 #include "cli/view/queue_table.h"
 
 #include <stdlib.h>
@@ -10,10 +10,9 @@
 #include "cli/view/abridge.h"
 #include "cli/view/text_wrap.h"
 #include "lock/holder.h"
+#include "lock/report.h"
 #include "lock/token.h"
 #include "store/events.h"
-
-#define UNKNOWN "unknown"
 
 enum { PLACE, WAITER, USER, WAITED, NOTE, COLUMNS };
 enum { GAP = 2, MIN_NOTE_WIDTH = 12 };
@@ -22,20 +21,6 @@ struct row {
     char of[COLUMNS][ABRIDGE_BYTES];
     bool needs_long_name;
 };
-
-const char *queue_name(char name[QUEUE_NAME_BYTES], const char *token, const char *id) {
-    char host[TOKEN_HOST_BYTES];
-    struct token_holder process;
-
-    stpcpy(name, UNKNOWN);
-    if (token_read(token, &process)) {
-        text_printable(host, sizeof host, process.host);
-        snprintf(name, QUEUE_NAME_BYTES, "%s:%ld", host, process.pid);
-    }
-    if (id)
-        snprintf(name + strlen(name), QUEUE_NAME_BYTES - strlen(name), "/%.8s", id);
-    return name;
-}
 
 bool queue_is_same_waiter(const struct waiter *a, const struct waiter *b) {
     return a == b ||
@@ -49,7 +34,7 @@ static void fill_row(struct row *row, const struct waiter *waiter, unsigned plac
 
     row->needs_long_name = !token_read(waiter->token, &process);
     text_format_decimal(row->of[PLACE], place);
-    queue_name(row->of[WAITER], waiter->token, NULL);
+    report_waiter_name(row->of[WAITER], waiter->token, NULL);
     text_printable(row->of[USER], ABRIDGE_BYTES, *waiter->user ? waiter->user : "-");
     duration_format_rounded(row->of[WAITED], waited_ms > 0 ? waited_ms : 0);
     text_printable(row->of[NOTE], ABRIDGE_BYTES, process.note);
@@ -65,7 +50,7 @@ static void fill_rows(struct row *rows, const struct waiter *waiters, unsigned c
     }
     for (unsigned i = 0; i < count; i++)
         if (rows[i].needs_long_name)
-            queue_name(rows[i].of[WAITER], waiters[i].token, waiters[i].id);
+            report_waiter_name(rows[i].of[WAITER], waiters[i].token, waiters[i].id);
 }
 
 /* On a terminal, only the note is shortened: the operator has to copy the name. */
