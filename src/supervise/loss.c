@@ -162,6 +162,7 @@ void loss_on_lock_event(struct supervised *s, const struct lock_event *event) {
         record_failed_renewal(s, &messages, event);
     if (event->type != LOCK_LOST)
         return;
+    step_publish_loss(lock->name);
     if (event->by.type == STORE_ANSWERED && event->by.outcome == LOST)
         on_loss_reported_by_store(s, &messages, lock, &event->by.answer);
     else
