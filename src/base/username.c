@@ -1,4 +1,4 @@
-/* username.c - reads the user's name from /etc/passwd alone.
+/* username.c - reads the user's name from /etc/passwd, or else from LOGNAME.
  *
  * It does not use fgetpwent(3): glibc's version seeks for every line, which takes ten times as
  * long. */
@@ -6,6 +6,7 @@
 
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -38,7 +39,7 @@ static bool match_passwd_uid(void *arg, const char *line) {
  * would make such a run 2 % slower. */
 static struct user cached = {.uid = (uid_t)-1};
 
-bool user_name(char *text, size_t size) {
+bool user_account(char *text, size_t size) {
     const uid_t uid = geteuid();
 
     if (cached.uid != uid) {
@@ -69,4 +70,13 @@ bool user_exists(const char *name) {
 
     file_read_lines(AT_FDCWD, "/etc/passwd", match_passwd_name, &search);
     return search.is_found;
+}
+
+void user_name(char *text, size_t size) {
+    const char *login = user_account(text, size) ? NULL : getenv("LOGNAME");
+
+    /* In a note, a colon ends the name. */
+    if (login && *login && strlen(login) < size && !strchr(login, ':') &&
+        !text_has_control(login) && !user_exists(login))
+        stpcpy(text, login);
 }

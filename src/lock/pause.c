@@ -13,39 +13,43 @@
 #define PAUSED_BY  "paused by "
 #define UNFINISHED "no success reported"
 
-/* Behind sudo, all colleagues are the same user. So the token's random part then begins with a hash
- * of SUDO_USER. */
-enum { SUDO_AT = sizeof "vl1", SUDO_DIGITS = 4 };
+/* The name in a pause does not always tell who has made it, so the token's random part begins with
+ * two hashes. The first is that of SUDO_USER, because behind sudo all colleagues are the same user.
+ * The second is that of "uid N" for a user who is not in /etc/passwd, and can choose any name. */
+enum { HASH_DIGITS = 4, SUDO_AT = sizeof "vl1", UID_AT = SUDO_AT + HASH_DIGITS };
 
-/* Returns false without SUDO_USER. */
-static bool hash_sudo_user(char digits[SUDO_DIGITS + 1]) {
-    const char *name = getenv("SUDO_USER");
-
+/* Returns false if `name` is NULL or empty. */
+static bool hash_name(char digits[HASH_DIGITS + 1], const char *name) {
     return name && *name &&
-           snprintf(digits, SUDO_DIGITS + 1, "%04x",
+           snprintf(digits, HASH_DIGITS + 1, "%04x",
                     (unsigned)(uint16_t)(text_hash(name, strlen(name)) >> 32)) > 0;
 }
 
 bool pause_is_own(const char *token) {
-    char user[USERNAME_BYTES], digits[SUDO_DIGITS + 1];
+    char account[USERNAME_BYTES], digits[HASH_DIGITS + 1];
+    bool has_entry = user_account(account, sizeof account);
     struct pause pause;
 
-    user_name(user, sizeof user);
-    return pause_read(token, &pause) == PAUSE_CHOSEN && strcmp(pause.user, user) == 0 &&
-           (!hash_sudo_user(digits) || text_begins(token + SUDO_AT, digits));
+    if (pause_read(token, &pause) != PAUSE_CHOSEN ||
+        (hash_name(digits, getenv("SUDO_USER")) && !text_begins(token + SUDO_AT, digits)))
+        return false;
+    return strcmp(pause.user, account) == 0 ||
+           (!has_entry && hash_name(digits, account) && text_begins(token + UID_AT, digits));
 }
 
 enum outcome pause_make_token(char token[TOKEN_MAX_BYTES + 1], enum pause_cause cause,
                               const char *reason, struct error *why) {
     char user[USERNAME_BYTES], text[USERNAME_BYTES + 2 * NOTE_MAX_BYTES], note[NOTE_MAX_BYTES + 1];
-    char digits[SUDO_DIGITS + 1];
+    char digits[HASH_DIGITS + 1];
 
     user_name(user, sizeof user);
     snprintf(text, sizeof text, PAUSED_BY "%s%s%s", user, *reason ? ": " : "", reason);
     if (token_make(token, cause, note_sanitize(note, text), why) != DONE)
         return FAILED;
-    if (hash_sudo_user(digits))
-        memcpy(token + SUDO_AT, digits, SUDO_DIGITS);
+    if (hash_name(digits, getenv("SUDO_USER")))
+        memcpy(token + SUDO_AT, digits, HASH_DIGITS);
+    if (!user_account(user, sizeof user) && hash_name(digits, user))
+        memcpy(token + UID_AT, digits, HASH_DIGITS);
     return DONE;
 }
 

@@ -164,6 +164,35 @@ TABLE
     let_waiters_finish
 }
 
+# from_ldap UID LOGNAME ARG...: runs vlock as a user who is not in /etc/passwd.
+from_ldap() {
+    unshare --map-user="$1" true 2>/dev/null || skip 'no user namespace can stand in for another user'
+    observe unshare --map-user="$1" env LOGNAME="$2" "$VLOCK_BIN" "${@:3}"
+}
+
+@test "a user who is not in /etc/passwd is shown by LOGNAME, unless that is somebody else's name or no name" {
+    from_ldap 1234567 alice@corp acquire -t 10m "$K"
+    is_so "$K" '.holder.user == "alice@corp" and (.holder.note | startswith("alice@corp: "))'
+    for name in root '' a:b $'a\nb' "$(printf %064d 0)"; do
+        K+=+
+        from_ldap 1234567 "$name" acquire -t 10m "$K"
+        is_so "$K" '.holder.user == "uid 1234567"'
+    done
+    LOGNAME=alice@corp take -t 10m "$K-2"
+    is_so "$K-2" ".holder.user == \"$ME\""
+}
+
+@test "LOGNAME names the maker of a pause, but does not decide who may shorten it" {
+    from_ldap 1234567 alice@corp pause --for 9h "$K"
+    is_so "$K" '.pause.user == "alice@corp"'
+    from_ldap 1234568 alice@corp pause --for 1h "$K"
+    is_so "$K" '.ttl_ms > 8 * 3600000'
+    from_ldap 1234567 '' pause --for 5h "$K"
+    is_so "$K" '.ttl_ms <= 5 * 3600000 and .pause.user == "uid 1234567"'
+    from_ldap 1234567 alice@corp pause --for 1h "$K"
+    is_so "$K" '.ttl_ms <= 3600000'
+}
+
 @test "a pause is shown with the user who has made it" {
     as_user alice
     ./alice.sh pause --for 1h --note why "$K"

@@ -21,7 +21,7 @@ static int ask_as(uid_t uid, bool found, const char *wanted) {
 
         if (setresuid(uid, uid, uid) != 0)
             _exit(2);
-        _exit(user_name(name, sizeof name) != found || strcmp(name, wanted) != 0);
+        _exit(user_account(name, sizeof name) != found || strcmp(name, wanted) != 0);
     }
     waitpid(pid, &status, 0);
     return status;
@@ -33,11 +33,13 @@ int main(void) {
 
     snprintf(number, sizeof number, "uid %lu", (unsigned long)geteuid());
     if (user)
-        check(user_name(name, sizeof name) && strcmp(name, user->pw_name) == 0,
+        check(user_account(name, sizeof name) && strcmp(name, user->pw_name) == 0,
               "the user has a name");
     else
-        check(!user_name(name, sizeof name) && strcmp(name, number) == 0, "the user has a number");
-    check(!user_name(small, sizeof small) && strcmp(small, "ui") == 0, "what does not fit is cut");
+        check(!user_account(name, sizeof name) && strcmp(name, number) == 0,
+              "the user has a number");
+    check(!user_account(small, sizeof small) && strcmp(small, "ui") == 0,
+          "what does not fit is cut");
     if (geteuid() != 0) {
         check_skip("another user has another name", "needs root");
         return check_done();
