@@ -138,7 +138,7 @@ static enum outcome find_store(struct crontab_setup *setup, const struct job_set
     setup->is_local = address.kind == ADDRESS_LOCAL;
     address_wipe(&address);
     if (url.file && url.file == job->config.files[own]) {
-        user_name(setup->owner, sizeof setup->owner);
+        user_account(setup->owner, sizeof setup->owner);
         setup->params.owner = setup->owner;
         setup->params.home = getenv("HOME");
     }
