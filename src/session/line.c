@@ -141,7 +141,7 @@ static enum outcome read_ttl_and_wait(const struct session_settings *set,
 static enum outcome read_holder_limit(const struct session_settings *set,
                                       const struct options *options, struct task *out,
                                       struct error *why) {
-    if (options_holder_limit(options, &out->limit, why) != DONE)
+    if (settings_holder_limit(options, &out->limit, why) != DONE)
         return FAILED;
     if (out->limit > 1 && !store_can(set->store, STORE_CAN_GROUP))
         return error_set(why, FAILED, EXIT_USAGE,

@@ -42,7 +42,7 @@ struct task {
     bool replace;  /* an extend request has --replace */
     bool no_renew; /* an acquire request has --no-renew */
     bool cancelled;
-    /* For an acquire, how many clients may hold the lock at once: see options_holder_limit(). */
+    /* For an acquire, how many clients may hold the lock at once: see settings_holder_limit(). */
     unsigned limit;
     /* The request's duration: the TTL of an acquire, the new TTL of a reacquire (0 keeps the lock's
      * TTL), or the DUR operand of an extend. */

@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/duration.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "cli/command.h"
@@ -12,6 +11,7 @@
 #include "cli/print.h"
 #include "cli/view/timeline.h"
 #include "conf/plural.h"
+#include "conf/settings.h"
 #include "lock/report.h"
 
 struct history_command {
@@ -21,20 +21,15 @@ struct history_command {
 
 static enum outcome read_selection(struct history_command *h, struct error *why) {
     const struct options *options = h->survey.ctx.options;
-    const char *since = options->value[OPT_SINCE];
-    int64_t ms, now_ms = clock_wall_ms();
+    int64_t ms = -1, now_ms = clock_wall_ms();
 
-    if (operands_check_match(options, why) != DONE)
+    if (operands_check_match(options, why) != DONE ||
+        settings_duration(options, OPT_SINCE, &ms, why) != DONE)
         return FAILED;
     h->timeline.has_names = !options->operand_count;
     h->timeline.only_failures = options->value[OPT_FAILED] != NULL;
-    if (!since)
-        return DONE;
-    if (!duration_parse(since, &ms))
-        return error_set(why, FAILED, EXIT_USAGE, "bad value '%s' in --since: %s",
-                         text_cut_password(since),
-                         duration_error_advice(since, true, "say how far to look back, as in 3d"));
-    h->timeline.since_ms = ms < now_ms ? now_ms - ms : 1;
+    if (ms >= 0)
+        h->timeline.since_ms = ms < now_ms ? now_ms - ms : 1;
     return DONE;
 }
 
