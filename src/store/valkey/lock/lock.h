@@ -59,6 +59,7 @@ struct wait {
 /* What a holder knows about its lock between two renewals. */
 struct watch_state {
     bool sure;                       /* the last request was answered DONE */
+    bool was_checked;                /* the server has replied to a key check */
     bool check_refused;              /* the server refused a command of the last key check */
     bool has_check_behind;           /* a key check follows the last script, and has no reply yet */
     int64_t asked_ms, left_ms;       /* when that request was sent, and the TTL in its answer */
@@ -147,7 +148,7 @@ struct valkey {
     struct table watchers;
     struct timers timers;
     bool pushes;               /* the servers speak RESP3, according to the last answer */
-    bool no_push;              /* the lack of RESP3 has been logged */
+    bool no_push;              /* the lack of RESP3 was noticed and logged */
     struct requests *requests; /* belongs to the request layer, and is opaque here */
     /* the random prefix of this process's wake-up channels; empty: none yet */
     char bell[BELL_DIGITS + 1];
@@ -282,6 +283,9 @@ void valkey_watch_on_request_end(struct valkey_lock *lock, enum outcome outcome,
  * again. */
 void valkey_watch_listen(struct valkey_lock *lock);
 bool valkey_watch_poll_for_loss(struct valkey_lock *lock);
+
+/* Implements store_may_miss_flush(). */
+bool valkey_watch_may_miss_flush(const struct store_lock *base);
 
 /* Call it directly after a script was sent. If the lock is held, and the request keeps it,
  * sends a key check in the same write. `can_check` is false during a slot migration. */
