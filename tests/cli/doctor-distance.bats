@@ -22,7 +22,7 @@ examine_in_full() {
             vlock doctor --json
             jq -e '.checks[-1] | .check == "reach" and (.finding | contains("in time"))' <<<"$output" || break
         done
-        [[ $output == *@('in time'|'no time left')* ]] || return 0
+        [[ $output =~ 'in time'|'no time left' ]] || return 0
     done
     return 1
 }

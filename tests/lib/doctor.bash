@@ -7,7 +7,7 @@
 doctor() {
     for _ in {1..40}; do
         vlock doctor "$@"
-        [[ $output == *@('in time'|'no time left'|'no time to read'|'little time is left')* ]] || return 0
+        [[ $output =~ 'in time'|'no time left'|'no time to read'|'little time is left' ]] || return 0
     done
 }
 
@@ -56,7 +56,7 @@ turn_on_persistence() {
     cli config set appendonly yes >/dev/null
     until_true 30 has_no_pending_rewrite
 }
-has_no_pending_rewrite() { [[ $(cli info persistence) != *aof_rewrite_@(in_progress|scheduled):1* ]]; }
+has_no_pending_rewrite() { [[ ! $(cli info persistence) =~ aof_rewrite_(in_progress|scheduled):1 ]]; }
 
 # fit TOPOLOGY [OPTION...]: starts a topology whose settings pass all of doctor's checks.
 fit() {

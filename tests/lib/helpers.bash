@@ -221,11 +221,20 @@ observe() {
     output=$(timeout -k 5 300 "$@" 2>"$errors" || exit $?) || status=$?
     IFS= read -rd '' stderr <"$errors" || :
     while [[ $stderr == *$'\n' ]]; do stderr=${stderr%$'\n'}; done
-    # shellcheck disable=SC2034 # for the suites
-    IFS=$'\n' read -rd '' -a lines <<<"$output" || :
+    split_output
     printf '$ %s\nstatus %s\n' "$*" "$status"
-    printf 'stdout: %s\n' "${output//$'\n'/$'\n'stdout: }"
-    printf 'stderr: %s\n' "${stderr//$'\n'/$'\n'stderr: }"
+    print_labelled stdout "$output"
+    print_labelled stderr "$stderr"
+}
+split_output() {
+    local - IFS=$'\n'
+    set -f
+    # shellcheck disable=SC2034,SC2206 # for the suites; `read` would make a system call for each byte
+    lines=($output)
+}
+# print_labelled LABEL TEXT: a long text gets the label only once, because replacing takes quadratic time.
+print_labelled() {
+    if ((${#2} > 2000)); then echo "$1: $2"; else echo "$1: ${2//$'\n'/$'\n'$1: }"; fi
 }
 
 vlock() { observe "$VLOCK_BIN" "$@"; }

@@ -692,7 +692,7 @@ crowds_are_skipped() {
     repository
     put plain.bats '' plain
     for end in 'exit 0' 'exit 1' 'kill -KILL $(ps -o ppid= -p $PPID)'; do
-        printf '#!/bin/sh\n[ "$1" != --version ] || exit\n%s\n' "$end" >bin/bats
+        printf '#!/bin/sh\n[ "$1" != --version ] || exit 0\n%s\n' "$end" >bin/bats
         chmod +x bin/bats
         runs VLOCK_TEST_BUILDS=release plain.bats
         [ "$status" -eq 1 ]

@@ -32,7 +32,7 @@ leads_again() {
 }
 
 # has_restarted: supervisord has judged the start that followed the loss of the lock.
-has_restarted() { [[ $(<log) == *'exit status 79'*'entered '@(RUNNING|FATAL)* ]]; }
+has_restarted() { [[ $(<log) =~ 'exit status 79'.*'entered '(RUNNING|FATAL) ]]; }
 
 # is_past_its_retries: supervisord has given up, or has seen more refusals than its three startretries allow.
 is_past_its_retries() { has log FATAL || (($(grep -c 'exit status 77' log) > 4)); }
