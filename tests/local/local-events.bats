@@ -48,6 +48,17 @@ run_other_locks() { for n in {1..20}; do "$VLOCK_BIN" run "other$n" -- true; don
     [ ! -e absent ]
 }
 
+@test "an event that does not fit with the output of its run is stored without it" {
+    (
+        ulimit -f 8
+        for n in {1..19}; do
+            "$VLOCK_BIN" run --keep-output --note "$n" "$K" -c 'printf %300s | tr " " %; false' >log 2>&1 || [ $? = 1 ]
+        done
+    )
+    history_notes_are {19..1} first
+    jq -e '.events[-2].output == null' <<<"$output"
+}
+
 @test "when the events file reaches ulimit -f, the earlier events are kept" {
     note=$(printf '漢%.0s' {1..40})
     (

@@ -1,5 +1,6 @@
 #!/usr/bin/env bats
 # Under Debian's cron, a job keeps its background work: an archive is whole, and a server that a deploy starts lives.
+# And --keep-output reads what cron collects for its mail.
 # bats file_tags=all,once,long
 
 load ../lib/helpers
@@ -40,6 +41,34 @@ SH
     [ "$(cat lines ./*.status | xargs)" = '100000 0 0 0' ]
     has warning 'goes on without the lock'
     [ ! -s mail ]
+    kill -KILL "${HOSTS[@]}"
+    wait "${HOSTS[@]}" || :
+}
+
+@test "under cron, --keep-output finds a failed job's text, and the mail is as without it" {
+    needs_cron
+    start_server_for_hosts
+    cat >./jobs <<'TAB'
+PATH=/run:/usr/bin:/bin
+VLOCK_URL=unix:///run/store/sock
+@reboot root vlock run --keep-output root -c 'echo out; echo why >&2; exit 3'
+@reboot worker vlock run --keep-output worker -c 'echo out; echo why >&2; exit 3'
+@reboot worker vlock run --keep-output logged -c 'echo out; echo why >&2; exit 3' >>log 2>&1
+@reboot worker vlock run plain -c 'echo out; echo why >&2; exit 3'
+TAB
+    write_host_script <<'SH'
+install -m 600 jobs /etc/cron.d/jobs
+exec env -i PATH=/usr/sbin:/usr/bin:/bin cron -f -L 0
+SH
+    start_host debian output "$VLOCK_BIN"
+    is_over_for_all() {
+        gives 0 -u "unix://$SOCK" history --failed --json
+        jq -e '.events | length == 4' <<<"$output" && [ "$(wc -l <debian-output/mail)" = 3 ]
+    }
+    until_true 60 is_over_for_all
+    jq -e '[.events[] | {(.name): .output}] | add == {root: "out\nwhy", worker: "out\nwhy", logged: "out\nwhy", plain: null}' \
+        <<<"$output"
+    [ "$(sort debian-output/mail | xargs)" = 'To: root|out|why| To: worker|out|why| To: worker|out|why|' ]
     kill -KILL "${HOSTS[@]}"
     wait "${HOSTS[@]}" || :
 }

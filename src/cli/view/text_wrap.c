@@ -2,6 +2,7 @@
 #include "cli/view/text_wrap.h"
 
 #include <ctype.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -144,6 +145,35 @@ void text_wrap_printf(const struct text_wrap *wrap, const char *lead, const char
     else
         fprintf(wrap->to, "%s%s\n", lead, safe);
     free(safe);
+}
+
+static void print_quoted_line(const struct text_wrap *wrap, const char *line) {
+    static const char bar[] = "    | ";
+    unsigned room = wrap->columns > sizeof bar ? wrap->columns - (unsigned)strlen(bar) : UINT_MAX;
+
+    do {
+        int length = (int)text_fit_columns(line, room, &(unsigned){0});
+
+        fprintf(wrap->to, "%s%.*s\n", bar, length, line);
+        line += length;
+    } while (*line);
+}
+
+void text_wrap_quote(const struct text_wrap *wrap, const char *text) {
+    char *copy = *text ? strdup(text) : NULL, *rest = copy, *line;
+    size_t size = 4 * strlen(text) + 1;
+    char *safe = copy ? malloc(size) : NULL;
+
+    while (safe && (line = strsep(&rest, "\n"))) {
+        /* Show tabs and the line ends of DOS as spaces, which read better than their escapes. */
+        for (char *at = line; *at; at++)
+            if (*at == '\t' || strcmp(at, "\r") == 0)
+                *at = ' ';
+        text_printable(safe, size, line);
+        print_quoted_line(wrap, safe);
+    }
+    free(safe);
+    free(copy);
 }
 
 /* The `forward` callback of struct messages: writes a message to stderr, wrapped. Returns false if

@@ -25,6 +25,10 @@ struct text_wrap text_wrap_for_stdout(FILE *to);
 void text_wrap_printf(const struct text_wrap *wrap, const char *lead, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
+/* Prints the lines of another program's `text`, with unprintable characters escaped. Each line on
+ * the screen begins with a bar, so that none can pass for a line of vlock. */
+void text_wrap_quote(const struct text_wrap *wrap, const char *text);
+
 /* Enables word wrapping for `messages` if stderr is a terminal and they are not JSON. */
 void text_wrap_enable_for_messages(struct messages *messages);
 

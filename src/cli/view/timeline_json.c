@@ -29,6 +29,7 @@ static void print_event(FILE *to, const char *name, const struct event *event) {
     report_number(to, "step_status", event->step_status != 0, (uint64_t)event->step_status);
     fprintf(to, ",\"released_at_exit\":%s", event->is_by_keeper ? "true" : "false");
     fprintf(to, ",\"superseded\":%s", event->is_superseded ? "true" : "false");
+    print_json_text_or_null(to, "output", event->output);
     report_number(to, "unseen", true, event->unseen);
     report_number(to, "dropped", true, event->dropped);
     putc('}', to);

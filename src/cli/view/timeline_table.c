@@ -205,6 +205,8 @@ static void print_block(struct table_view *t, const struct timeline_row *rows, s
 
         t->has_shown_failure = t->has_shown_failure || is_failure;
         print_row(t, rows[i].name, &t->block[i], t->colours && is_failure);
+        if (t->timeline->only_failures)
+            text_wrap_quote(&t->wrap, event.output);
         print_marks(t, &rows[i], &event);
     }
 }

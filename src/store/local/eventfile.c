@@ -19,7 +19,8 @@ enum {
     SEEN_AT = 17,
     LINES_AT = 3 * SEEN_AT,
     MAX_LINES = EVENTS_KEPT + FAILURES_KEPT,
-    GAPS_LINE = EVENTS_KEPT + 1
+    GAPS_LINE = EVENTS_KEPT + 1,
+    GAPS_BYTES = FAILURES_KEPT * SEEN_AT
 };
 
 static const char *format_file_name(const char *name, char path[NAME_MAX + 1]) {
@@ -127,7 +128,39 @@ static size_t format_gaps(const struct eventfile *file, char *to) {
     return (size_t)(end - to);
 }
 
-void eventfile_write(const struct eventfile *file) {
+/* Returns the length of `line` without its word output=TEXT and its newline. */
+static size_t length_without_output(const char *line) {
+    size_t length = strcspn(line, "\n");
+    const char *word = memrchr(line, ' ', length);
+
+    return text_begins(word, " " EVENT_OUTPUT) ? (size_t)(word - line) : length;
+}
+
+/* Returns how many of the newest lines keep their output. The outputs leave room for a full
+ * history of the longest line, because a writer that does not know them drops events instead. The
+ * newest output may use that room. */
+static unsigned count_lines_that_keep_output(const struct eventfile *file) {
+    size_t longest = 0, outputs = 0;
+
+    for (unsigned i = 0; i < file->count; i++) {
+        size_t length = length_without_output(file->lines[i]) + 1;
+
+        longest = length > longest ? length : longest;
+    }
+    for (unsigned i = 0; i < file->count; i++) {
+        size_t more = strcspn(file->lines[i], "\n") - length_without_output(file->lines[i]);
+
+        if (outputs &&
+            LINES_AT + GAPS_BYTES + MAX_LINES * longest + outputs + more >= EVENTFILE_BYTES)
+            return i;
+        outputs += more;
+    }
+    return file->count;
+}
+
+/* Writes the file, with the outputs of only the first `outputs` lines. Returns false if the write
+ * fails, or if an output would take the room of an event. */
+static bool write_lines(const struct eventfile *file, unsigned outputs) {
     size_t before = strlen(file->text), used = LINES_AT;
     /* A writer that keeps one old failure counts on from DROPPED, even after it has replaced that
      * failure. */
@@ -139,23 +172,33 @@ void eventfile_write(const struct eventfile *file) {
     sprintf(text + SEEN_AT, "%016" PRIx64 " %016" PRIx64 "\n", file->seen,
             has_gap ? file->gaps[0] : 0);
     for (unsigned i = 0; i < file->count; i++) {
-        size_t length = strcspn(file->lines[i], "\n") + 1;
+        const char *line = file->lines[i];
+        size_t length = i < outputs ? strcspn(line, "\n") : length_without_output(line);
 
-        if (length > EVENT_LINE_BYTES)
+        if (length >= EVENT_LINE_BYTES)
             continue;
-        if (used + length >= sizeof text)
+        if (used + length + 1 >= sizeof text && outputs)
+            return false;
+        if (used + length + 1 >= sizeof text)
             break;
-        memcpy(text + used, file->lines[i], length);
+        memcpy(text + used, line, length);
         used += length;
+        text[used++] = '\n';
         if (++written == GAPS_LINE)
             used += format_gaps(file, text + used);
     }
     sprintf(text, "%016" PRIx64, text_hash(text + SEEN_AT, used - SEEN_AT));
     text[SEEN_AT - 1] = ' ';
-    if (!file_write_at(file->fd, text, used > before ? used : before, 0)) {
-        (void)file_write_at(file->fd, file->text, before, 0);
-        (void)!ftruncate(file->fd, (off_t)before);
-    }
+    if (file_write_at(file->fd, text, used > before ? used : before, 0))
+        return true;
+    (void)file_write_at(file->fd, file->text, before, 0);
+    (void)!ftruncate(file->fd, (off_t)before);
+    return false;
+}
+
+void eventfile_write(const struct eventfile *file) {
+    if (!write_lines(file, count_lines_that_keep_output(file)))
+        write_lines(file, 0);
 }
 
 void eventfile_remove(const struct directory *dir, const char *name) {

@@ -50,7 +50,8 @@ bool eventfile_parse_line(const char *line, struct event *out);
 /* Makes `line` the newest event, and drops what is no longer kept. Does not write the file. */
 void eventfile_prepend(struct eventfile *file, const char *line);
 
-/* Writes file->lines to the file. If that fails, as on a full disk, restores the old text. */
+/* Writes file->lines to the file. Where room is short, leaves out the outputs of runs, the oldest
+ * first. If it fails even without any, as on a full disk, restores the old text. */
 void eventfile_write(const struct eventfile *file);
 
 /* Unlinks the event file, or truncates it if we may not unlink it (it is another user's). */

@@ -164,6 +164,12 @@ static void add_own_user_arg(struct terms *terms) {
     add_named_arg(terms, "as", field, event_user(user));
 }
 
+static void add_output_arg(struct terms *terms, const char *output) {
+    char text[EVENT_OUTPUT_BYTES];
+
+    add_named_arg(terms, "output", "", event_encode_output(text, sizeof text, output));
+}
+
 static void add_restart_grace_args(struct terms *terms, const struct valkey_lock *lock) {
     int64_t left_ms = node_outage_grace_left_ms(lock->to.node);
     char text[TEXT_DECIMAL_BYTES + 1];
@@ -246,6 +252,8 @@ void valkey_write_script_named_args(const struct valkey_lock *lock, enum lua scr
         add_restart_grace_args(terms, lock);
     if (script == LUA_ACQUIRE && has_unused_exclusive_grant(lock))
         add_number(terms, "unacked", lock->inflight->unacked_fence);
+    if ((script == LUA_RELEASE || script == LUA_RESET) && lock->request.job.result.output)
+        add_output_arg(terms, lock->request.job.result.output); /* last, to displace no other */
     if (script == LUA_ACQUIRE || script == LUA_RECLAIM ||
         (script == LUA_MEMBER && lock->request.waits && lock->request.id))
         add_own_user_arg(terms); /* last: see member.lua */

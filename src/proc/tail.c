@@ -1,0 +1,73 @@
+/* tail.c - reads back the end of stderr. A thread does that, because nothing else bounds the time
+ * that a regular file may take. */
+#include "proc/tail.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <sys/eventfd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+
+/* Far more than is kept, so that the caller finds the beginning of a secret that it must mask. */
+enum { TAIL_BYTES = 32768 };
+
+/* Static, because the thread may outlast the call. */
+static struct {
+    int64_t mark;
+    int done; /* an eventfd, which the thread writes when it has filled in the rest */
+    ssize_t length;
+    char text[TAIL_BYTES + 1];
+} tail;
+
+int64_t tail_mark(void) {
+    struct stat file;
+
+    return fstat(STDERR_FILENO, &file) == 0 && S_ISREG(file.st_mode) ? file.st_size : -1;
+}
+
+/* Debian's cron passes a readable descriptor of a file that only root may open, whereas >>LOG
+ * passes a write-only one. /proc finds that log even if it has been renamed or removed. */
+static ssize_t read_stderr(size_t bytes, int64_t at) {
+    ssize_t length = pread(STDERR_FILENO, tail.text, bytes, at);
+    int fd = length < 0 ? open("/proc/self/fd/2", O_RDONLY | O_NONBLOCK | O_CLOEXEC) : -1;
+
+    if (fd < 0)
+        return length;
+    length = pread(fd, tail.text, bytes, at);
+    close(fd);
+    return length;
+}
+
+static void *read_in_thread(void *unused) {
+    int64_t end = tail_mark();
+    int64_t from = end < tail.mark ? 0 : tail.mark; /* a rotation may have emptied the log */
+
+    if (end - from > TAIL_BYTES)
+        from = end - TAIL_BYTES;
+    tail.length = end < 0 ? -1 : read_stderr((size_t)(end - from), from);
+    eventfd_write(tail.done, 1);
+    return unused;
+}
+
+char *tail_read(int64_t mark, int64_t deadline_ms) {
+    struct pollfd done = {.fd = eventfd(0, EFD_CLOEXEC), .events = POLLIN};
+    int64_t left_ms = deadline_ms - clock_now_ms();
+    char *end = tail.text;
+    pthread_t thread;
+
+    tail.mark = mark;
+    tail.done = done.fd;
+    if (done.fd < 0 || left_ms <= 0 || pthread_create(&thread, NULL, read_in_thread, NULL) != 0 ||
+        poll(&done, 1, (int)left_ms) != 1)
+        return NULL;
+    pthread_join(thread, NULL);
+    close(done.fd);
+    for (ssize_t i = 0; i < tail.length; i++)
+        if (tail.text[i])
+            *end++ = tail.text[i];
+    *end = '\0';
+    return tail.length < 0 ? NULL : tail.text;
+}
