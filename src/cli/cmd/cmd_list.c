@@ -247,7 +247,8 @@ static enum outcome scan_locks(struct list_command *f, struct error *why) {
     f->survey.scan =
         (struct lock_scan){.pattern = options->operand_count ? options->operands[0] : "*",
                            .strings = options->value[OPT_FOREIGN] != NULL,
-                           .histories = needs_runs};
+                           .histories = needs_runs,
+                           .failures = options->value[OPT_OPENMETRICS] != NULL};
     return survey_run(&f->survey, why);
 }
 

@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
+#include "cli/view/timeline.h"
 #include "lock/last_result.h"
 #include "lock/lock_poll.h"
 #include "lock/report.h"
@@ -355,11 +356,12 @@ static void request_lock_state(struct scan_state *s, struct peek_request *peek,
                               .peek.holders_room = peek->holders ? REPORT_LISTED : 0,
                               .peek.history = s->scan->histories ? &peek->history : NULL};
 
-    if (s->scan->on_events) {
+    if (s->scan->on_events)
+        request = (struct request){.kind = REQ_PEEK, .peek.history = &peek->history};
+    if (s->scan->on_events || s->scan->failures) {
         events_clear(&peek->events);
-        peek->events.only_if_failed = s->scan->only_failed;
-        request = (struct request){.kind = REQ_PEEK,
-                                   .peek = {.history = &peek->history, .events = &peek->events}};
+        peek->events.only_if_failed = s->scan->only_failed || s->scan->failures;
+        request.peek.events = &peek->events;
     }
     peek->lock_found = lock_found;
     peek->store_lock = store_lock_new(s->scan->store, lock_found->key, peek);
@@ -422,6 +424,8 @@ static bool on_lock_state_reply(struct scan_state *s, struct peek_request *peek,
     lock_found->string = lock_found->string && !event->answer.fence;
     if (s->scan->histories)
         lock_found->history = last_result_pack(&peek->history);
+    if (s->scan->failures)
+        lock_found->failure_ms = timeline_last_failure_ms(&peek->events, &peek->history);
     s->no_memory =
         s->no_memory || !lock_found->answer || (s->scan->histories && !lock_found->history);
     return true;

@@ -35,6 +35,7 @@ struct scanned_lock {
     struct table_entry by_key;
     struct packed *answer;  /* the lock's state; NULL if it could not be read, or not in time */
     struct packed *history; /* the last result; NULL: not requested */
+    int64_t failure_ms;     /* with `failures`: when the last failure began; 0: none is known */
     int64_t rank;           /* a sort key that the caller may set */
     unsigned stopping;      /* how many of its holders are being stopped */
     bool string;            /* found only by the scan for string keys, so it may not be a lock */
@@ -51,6 +52,7 @@ struct lock_scan {
     const char *pattern;           /* the fnmatch(3) pattern that lock names must match */
     bool strings;     /* also find all matching string keys, as other clients' locks are strings */
     bool histories;   /* also read the last result of each lock */
+    bool failures;    /* with `histories`: also find the last failure of each lock */
     bool only_failed; /* with `on_events`: see `only_if_failed` in struct events */
     bool only_names;  /* only collect the keys: read no lock's state, and call neither callback */
     int64_t deadline_ms; /* if not 0: retry through an outage, but only until this time */

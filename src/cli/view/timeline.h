@@ -41,6 +41,10 @@ struct timeline {
 bool timeline_add_lock(struct timeline *timeline, const char *name, const struct events *events,
                        const struct last_result *history);
 
+/* Returns when the last failure of a lock began, or 0. That is a row of `history --failed`, or a
+ * holder with a failed step, which gets its row only when it ends. */
+int64_t timeline_last_failure_ms(const struct events *events, const struct last_result *history);
+
 /* Sorts the rows of all locks by their start, the newest first. */
 void timeline_sort(struct timeline *timeline);
 
