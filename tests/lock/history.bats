@@ -211,6 +211,16 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     jq -e '[.events[] | .note, .outcome, .superseded] == ["stopped", "lost", false]' <<<"$output"
 }
 
+@test "a search of all locks finds no failure while the last result is that of a superseded run" {
+    for label in old new; do enter $label --preempt "$K"; done
+    goes 79 old
+    gives 0 history --failed --match "$K"
+    prints ''
+    gives 0 list --runs --openmetrics "$K"
+    hides 'vlock_last_failure_timestamp_seconds{'
+    leave new
+}
+
 @test "the death of a holder is kept as the last failure after more than 20 successes" {
     for form in --slots=1 --shared; do
         take $form --note gone -t 1h "$K"
