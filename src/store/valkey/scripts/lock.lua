@@ -1,6 +1,23 @@
 -- The table `lock`, which all parts share: the record of state.lua, with the functions that change
 -- the lock's key and that describe it in a reply. The usual case of a script does without it.
 
+-- Returns the name of the user whose acquire has this id, or nil.
+local function user_of(keys, request_id)
+  return string.match(try('HGET', keys.fences, user_field(request_id)) or '', '^%S+$')
+end
+
+-- Returns a line about a holder or waiter, with '@USER ' before it if its user is known.
+local function with_user(keys, request_id, line)
+  local user = user_of(keys, request_id)
+  return user and '@' .. user .. ' ' .. line or line
+end
+
+-- Stores the name of the caller's user. Returns true if it was not there.
+local function note_user(lock)
+  local field, name = own_user(lock)
+  return field and lock.keys.write(try, 'HSET', field, name) == 1
+end
+
 -- Returns the token and the time for a new pause over the one beneath a run. The later end wins.
 -- But the token of a --match gives way, because the end of a window must not end a failure's
 -- pause, and a hold is carried over. store/pause_mark.h has the form of these marks.

@@ -27,6 +27,8 @@ end
 
 local function is_pause(it) return string.find(it.token, '^vl1:.*:vlock%%20pause$') end
 
+local function is_steerable(it) return string.find(it.raw_entry, '^%a %d+ %d+ %S+ 0%d') end
+
 local function is_chosen(it)
   if terms.steer ~= 'clear' then return string.find(terms.waiters, it.id, 1, true) end
   return not is_pause(it) and it.ticket < ((tonumber(terms.arrived) or math.huge) + 1) * 1000
@@ -40,7 +42,7 @@ local function remove(all)
   local removed, ids = {}, {}
   for _, it in ipairs(all) do
     local lives = is_chosen(it) and (queue.lives(it) and 1 or 0)
-    if lives and it.is_steerable then
+    if lives and is_steerable(it) then
       removed[#removed + 1], ids[#ids + 1], count = it, it.id, count + lives
     elseif lives then
       too_old = too_old + lives
@@ -67,7 +69,7 @@ local function promote(all)
   end
   if lock.is_marked(GROUP) then is_shared = 1 end
   if not chosen or is_shared == 1 then return end
-  if not chosen.is_steerable then
+  if not is_steerable(chosen) then
     too_old = 1
     return
   end

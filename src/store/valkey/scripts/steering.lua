@@ -9,6 +9,14 @@
 
 local REMOVED_BYTES, PROMOTED_BYTES = 8192, 4096 -- how much of the earlier entries a new one keeps
 
+-- Returns true, and names the operator in the reply, if the caller's acquire was removed.
+local function tell_if_removed(keys)
+  local removed = try('HGET', keys.fences, 'removed')
+  local at = removed and string.find(removed, id .. ' ', 1, true)
+  if at then tell('removed', string.match(removed, '=(%S+) ', at) or '-') end
+  return at and true
+end
+
 local function steering_of(lock)
   local keys, steering, promoted = lock.keys, {}, nil
 
@@ -17,14 +25,6 @@ local function steering_of(lock)
     keys.write(call, 'HSET', 'removed',
                table.concat(request_ids, ' ') .. ' =' .. operator .. ' ' .. earlier)
     keys.write(call, 'PEXPIRE', keys.kept)
-  end
-
-  -- Returns true, and names the operator in the reply, if the caller's acquire was removed.
-  function steering.tell_if_removed()
-    local removed = try('HGET', keys.fences, 'removed')
-    local at = removed and string.find(removed, id .. ' ', 1, true)
-    if at then tell('removed', string.match(removed, '=(%S+) ', at) or '-') end
-    return at and true
   end
 
   local function read_promoted()
@@ -65,6 +65,13 @@ local function steering_of(lock)
       string.sub(promoted, 1, PROMOTED_BYTES)
     keys.write(run, 'HSET', 'promoted', promoted)
     keys.write(run, 'PEXPIRE', keys.kept)
+  end
+
+  -- Returns the ticket for a caller that goes before all waiters: `usual`, or an earlier one.
+  function steering.pass_promoted(usual)
+    local ticket = steering.front(usual + 1) - 1
+    if ticket < usual then steering.note_promoted(try, id, usual, ticket) end
+    return digits(ticket)
   end
 
   return steering

@@ -11,7 +11,7 @@ local answer = group and group.update_and_answer or lock.answer
 local undo = undo_of(lock, group)
 undo.mark()
 -- A run that has several requests must learn of a removal, or it would go on with the others.
-if not steering_of(lock).tell_if_removed() and lock.terms.skip then
+if not tell_if_removed(lock.keys) and lock.terms.skip then
   skips_of(lock).note(lock.head and group.oldest() or lock.held)
 end
 undo.back_out()
