@@ -21,6 +21,7 @@ static enum outcome check_store_features(const struct acquisition *acq, const st
         {acq->plan.terms.ttl_ms == TTL_NONE, STORE_CAN_ENDLESS,
          "has no locks without a TTL (-t none)"},
         {acq->plan.job.latest, STORE_CAN_STOP, "does not support --latest, --serial and --preempt"},
+        {acq->plan.terms.tries != NULL, STORE_CAN_STOP, "keeps no failures for --tries to count"},
         {acq->plan.job.during != NULL, STORE_CAN_STOP, "does not support --during-pause"},
         {acq->plan.job.unless != NULL, STORE_CAN_STOP, "does not support --pause-unless-done"},
     };

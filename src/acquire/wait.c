@@ -8,6 +8,7 @@
 #include "lock/holder.h"
 #include "lock/lock_poll.h"
 #include "lock/token.h"
+#include "lock/tries.h"
 #include "supervise/cleanup.h"
 
 /* If a shared lock or semaphore refused us although it had room, fetches the first waiter of the
@@ -43,6 +44,8 @@ enum outcome acquisition_classify_failure(struct acquisition *acq, enum outcome 
     acq->result.may_be_held = lock_end_is_unconfirmed(lock) && (lock->fsm.joins || outcome != HELD);
     if (outcome != HELD && !(outcome == UNSURE && lock_was_busy(lock)))
         return outcome == UNSURE ? FAILED : outcome;
+    if (tries_forbid_run(lock->tries))
+        return acquisition_record_refusal(acq, REFUSAL_NO_TRY);
     if (!find_blocking_waiter(acq, &acq->result.first_waiter))
         *acq->result.first_waiter.token = '\0';
     return acquisition_record_refusal(acq, REFUSAL_BUSY);
@@ -148,6 +151,13 @@ static bool is_blocked_by_own_request(const struct acquisition *acq) {
            !acq->holder.declined.why && strcmp(acq->holder.holder, acq->lock->token) == 0;
 }
 
+/* Counts after a grant. The run may just have moved into a new period, at the end of a pause. */
+static enum outcome refuse_if_no_try_left(struct acquisition *acq) {
+    if (acq->lock->tries)
+        tries_count(acq->lock->tries, &acq->plan.job, clock_now_ms(), clock_wall_ms());
+    return tries_forbid_run(acq->lock->tries) ? acquisition_refuse(acq, REFUSAL_NO_TRY) : DONE;
+}
+
 enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) {
     struct lock *lock = acq->lock;
     enum outcome outcome = STOPPED;
@@ -167,7 +177,7 @@ enum outcome acquisition_await_lock(struct acquisition *acq, struct error *why) 
         }
         if (is_own && event.type == LOCK_ACQUIRED) {
             acq->holder = event.by.answer;
-            return paused_refuse_if_job_done(acq);
+            return paused_refuse_if_job_done(acq) == DONE ? refuse_if_no_try_left(acq) : HELD;
         }
         if (is_own && event.type == LOCK_WAITS)
             lock_set_next_poll(lock, acquisition_record_holder(acq, &event.by.answer));

@@ -1,5 +1,6 @@
 /* asker URL: sends the requests of store.h that stdin names, one at a time, and prints each answer
- * as a line of JSON. It decides nothing: oracle.py does that.
+ * as a line of JSON. It decides nothing: oracle.py does that. After an acquire with tries=N, it
+ * also prints what lock/tries.h makes of the answer.
  *
  *     CLIENT KEY VERB [FIELD=VALUE]...    a request; the fields are those of struct request
  *     CLIENT - close                      the client disconnects, as if it was killed
@@ -16,6 +17,7 @@
 #include "conf/connect.h"
 #include "lock/last_result.h"
 #include "lock/lock_poll.h"
+#include "lock/tries.h"
 #include "store/events.h"
 
 enum { MAX_CLIENTS = 32, TIMEOUT_MS = 120000, LINE_BYTES = 1024 };
@@ -34,6 +36,8 @@ static struct holding holders[MAX_CLIENTS];
 static struct waiter waiters[MAX_CLIENTS];
 static struct last_result history;
 static struct events events;
+static struct past_runs past;
+static struct tries tries;
 
 static const char *const VERBS[] = {
     [REQ_ACQUIRE] = "acquire", [REQ_WITHDRAW] = "withdraw", [REQ_RELEASE] = "release",
@@ -100,6 +104,13 @@ static struct request parse_request(char *const words[]) {
     request.job.result.is_step = number_field(words, "step");
     while (request.kind < REQ_PEEK && strcmp(VERBS[request.kind], words[2]) != 0)
         request.kind++;
+    if (request.kind == REQ_ACQUIRE && text_field(words, "tries")) {
+        tries.limit = (uint64_t)number_field(words, "tries");
+        tries.duration_ms = request.job.period.ends_ms ? 0 : request.job.once_ms;
+        request.job.past = &past;
+        request.peek.history = &tries.history;
+        request.peek.events = &tries.events;
+    }
     if (request.kind == REQ_PEEK) {
         request.peek.holders = holders;
         request.peek.waiters = waiters;
@@ -200,6 +211,10 @@ static void send_and_print_answer(struct client *client, struct loop *loop) {
     printf(",\"whose\":\"%s\",\"steered\":[%u,%u,%d]", answer.whose, answer.steered.count,
            answer.steered.too_old, answer.steered.is_shared);
     print_serial("serial", answer.declined.has_serial, answer.declined.serial);
+    if (client->request.job.past) {
+        tries_count(&tries, &client->request.job, clock_now_ms(), clock_wall_ms());
+        printf(",\"failures\":%u,\"no_try\":%d", tries.failures, tries_forbid_run(&tries));
+    }
     if (client->request.kind == REQ_PEEK)
         print_peek(&answer);
     puts("}");

@@ -2,9 +2,10 @@
 """oracle.py ASKER URL SEED STEPS [jobs|pauses]: a model-based test. It sends random requests to a real store through
 asker.c, and compares each answer, and the lock's state after each step, with a model.
 
-`jobs` adds results, skips, --once, --latest, --serial, --preempt, --hold-for, stops, forget and `vlock queue`, and also
-compares the history and its events. `pauses` further adds pauses by operators, failures and releases, runs during them,
-resumes, and --pause-unless-done. On a server, the foreign client connects to VLOCK_TEST_SOCKET.
+`jobs` adds results, skips, --once, --tries, --latest, --serial, --preempt, --hold-for, stops, forget and `vlock queue`,
+and also compares the history and its events. `pauses` further adds pauses by operators, failures and releases, runs
+during them, resumes, and --pause-unless-done.
+On a server, the foreign client connects to VLOCK_TEST_SOCKET.
 
 The steps depend on SEED alone, so two stores that pass have given the same answers. Each episode of steps uses a new
 lock. Leases last for an hour, and a step expires one by resetting it to a millisecond. But an unconfirmed hand-off
@@ -195,6 +196,12 @@ class EventsModel:
             return False
         return event[self.KIND] == "died" or event[self.STEP] or event[self.OUTCOME] and (
             event[self.STATUS], event[self.OUTCOME]) != (0, "done")
+
+    def failures_in_period(self, options):
+        """No period begins or ends within an episode, and a failure also counts for each earlier period."""
+        if options.get("begins_ms", 0) > wall_ms():
+            return 0
+        return sum(bool(self.is_failure(event)) for event in self.reported + self.deaths + self.new)
 
     def compare(self, peek):
         noted = [death for got in peek["events"][::-1] for death in self.deaths if death[:3] == got[:3]]
@@ -466,6 +473,12 @@ class Episode:
         if had_place:
             self.model.admit_waiters()
 
+    def check_tries(self, client, answer):
+        failures = self.history.events.failures_in_period(client.options)
+        expect(f"the failures for {client}", min(answer["failures"], FAILURES_KEPT), min(failures, FAILURES_KEPT))
+        expect(f"no try left for {client}", answer["no_try"], failures >= client.options["tries"])
+        self.coverage["no try left" if answer["no_try"] else "further tries" if failures else "first tries"] += 1
+
     def acquire(self, client):
         declined, superseders = self.predict_decline(client)
         expected = "HELD" if declined else self.model.acquire(client)
@@ -474,6 +487,8 @@ class Episode:
         answer = self.answer = self.send(client, "acquire", expected, id=client.id, ttl_ms=HOUR_MS, limit=client.limit,
                                          **client.options)
         expect(f"declined for {client}", answer["declined"], declined)
+        if "tries" in client.options and not declined:
+            self.check_tries(client, answer)
         if expected == "DONE":
             self.coverage["shares" if client.limit > 1 else "plain grants"] += 1
             expect(f"the share of {client}", (answer["holder"], answer["share_limit"], answer["slot"]),
@@ -713,14 +728,15 @@ class Episode:
 
     def random_once_options(self):
         """Returns the request fields of --once with a duration, or with a period near the current one."""
+        tries = {"tries": self.serial % FAILURES_KEPT + 1} if self.serial % 3 else {}
         if self.rand.random() < 0.3:
-            return {"once_ms": self.rand.choice([HOUR_MS, DAY_MS]), "when": f"dur{self.serial}"}
+            return {"once_ms": self.rand.choice([HOUR_MS, DAY_MS]), "when": f"dur{self.serial}", **tries}
         length, number = HOUR_MS if self.once_is_hourly else DAY_MS, self.rand.randint(-3, 2)
         begins_ms = self.wall_ms + number * length - length // 2
         zone_ms = self.rand.choice([0, 0, length // 4])
         return {"once_ms": length, "begins_ms": begins_ms + zone_ms, "ends_ms": begins_ms + zone_ms + length,
                 "date": begins_ms // DAY_MS, "is_hour": int(self.once_is_hourly), "when": f"*/{self.serial}",
-                "scheduled": int(self.once_is_hourly and self.rand.random() < 0.7)}
+                "scheduled": int(self.once_is_hourly and self.rand.random() < 0.7), **tries}
 
     def record_random_result(self, client):
         """Records a random result in the model, and returns the request fields that record it in the store."""
@@ -813,12 +829,13 @@ class Episode:
             self.send(client, "reset", "DONE", ttl_ms=HOUR_MS, **self.record_random_result(client))
 
     def step_unused(self):
-        """A run with --once and -l gives its own lock back, before it waits for the others."""
+        """A run with --once and -l gives its own lock back, before it waits for the others. So does one
+        without a try left."""
         client = self.pick_client(self.model.holders, lambda one: one.confirmed and one.limit == 1 and
                                   not (one.stopped or one.has_result) and "once_ms" in one.options)
         if not client:
             return False
-        client.has_result, self.history.dead = True, None
+        client.has_result = True
         self.send(client, "release", "DONE", id=client.id, status=-1, outcome="busy",
                   once_ms=client.options["once_ms"])
         self.remove_client(client)

@@ -9,6 +9,7 @@
 #include "cli/acquire/result.h"
 #include "conf/options/conflicts.h"
 #include "lock/token.h"
+#include "lock/tries.h"
 
 #define NO_UPGRADE "this command or its shell has a share of that lock, which cannot be upgraded; "
 
@@ -160,6 +161,18 @@ static enum outcome describe_already_done(const struct acquisition *acq, struct 
                      until);
 }
 
+static enum outcome describe_no_try_left(const struct tries *tries, struct error *why) {
+    if (tries->failures < tries->limit)
+        return error_set(why, FAILED, EXIT_PROTOCOL,
+                         "not run: the job has run in this period, but its history is incomplete, "
+                         "so --tries cannot count: see 'vlock history'; a run without --tries "
+                         "starts it anyway");
+    return error_set(why, HELD, EXIT_BUSY,
+                     "no try left: the job has failed %u time%s in this period: see 'vlock history "
+                     "--failed'; a run without --tries starts it anyway",
+                     tries->failures, tries->failures == 1 ? "" : "s");
+}
+
 bool acquire_result_has_lower_serial(const struct acquisition *acq) {
     const struct answer *answer = &acq->holder;
 
@@ -229,6 +242,8 @@ enum outcome acquire_result_explain(const struct acquisition *acq, const struct 
                                           why);
     if (acq->result.kind == REFUSAL_ALREADY_DONE)
         return describe_already_done(acq, why);
+    if (acq->result.kind == REFUSAL_NO_TRY)
+        return describe_no_try_left(acq->plan.terms.tries, why);
     if (acq->result.kind == REFUSAL_REMOVED)
         return describe_removal(acq, why);
     if (acq->result.kind == REFUSAL_SUPERSEDED)

@@ -29,6 +29,10 @@ enum { MAX_BUNDLED_LETTERS = 3 }; /* short options in one word, as in -xnq */
 
 #define TIMEOUT_IS_TTL "for the time to live, which redis-py calls timeout: -t TTL"
 
+#define NO_RETRY                                                                                  \
+    "vlock itself never repeats a command; with --once, the next run tries again, and --tries N " \
+    "limits how often"
+
 #define SEE_FLOCK "see docs/flock.md (FILES in 'man vlock')"
 
 /* Options of other lock tools and of timeout(1), with advice on vlock's equivalent. A hint is
@@ -111,6 +115,8 @@ static const struct {
     {"once", FOR_ACQUIRE, "only a run has a result: vlock run --once '0 4 * * *' NAME -- CMD"},
     {"take", FOR_ACQUIRE,
      "only a run takes several slots: vlock run --slots N --take K NAME -- CMD"},
+    {"retry", FOR_RUN, NO_RETRY},
+    {"retries", FOR_RUN, NO_RETRY},
     {"every", FOR_RUN, "for one success in each period: --once '0 4 * * *'"},
     {"daily", FOR_RUN, "use --once day"},
     {"force", FOR_RUN, "to run a job that is done, leave out --once; " END_HOLDER},

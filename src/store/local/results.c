@@ -86,7 +86,7 @@ void local_result_record(struct local_txn *txn) {
     struct last_result *history = &txn->record.job_state.history;
     int64_t began_ms;
 
-    if (txn->request->kind == REQ_RELEASE && history->died)
+    if (txn->request->kind == REQ_RELEASE && history->died && end->ending != RUN_NOT_BEGUN)
         job_state_clear_death(local_edit_job_state(txn));
     if (local_result_is_recorded(txn))
         return;

@@ -243,7 +243,7 @@ static void read_past_runs(const struct request *request, const char *text, cons
     text_copy(success.when, sizeof success.when, when, strlen(when));
     if (request->peek.history)
         last_result_copy_once_schedule(request->peek.history, &success);
-    else if (request->kind == REQ_ACQUIRE && number[NOW])
+    if (request->kind == REQ_ACQUIRE && number[NOW])
         job_report_earlier_runs(&request->job, &success, number[TURNED_AWAY], number[FINISHED],
                                 number[NOW]);
 }

@@ -189,6 +189,8 @@ static bool read_request_elements(const struct reply_context *sent, const redisR
     const struct request *request = sent->request;
     enum lua script = sent->policy->script;
 
+    if (script == LUA_ACQUIRE && count != AT_BITS)
+        fill_peek_defaults(request, out);
     if (script == LUA_ACQUIRE) /* a confirmation adds nothing */
         return count == AT_BITS || read_queue_position(reply, count, out, extras);
     if (script == LUA_MEMBER) {

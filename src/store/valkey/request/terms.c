@@ -123,8 +123,8 @@ void valkey_write_request_named_args(const struct valkey_lock *lock, struct term
     add_flag_if(terms, "ends",
                 (script == LUA_RELEASE || request->job.pause) && request->job.ends_stop);
     add_flag_if(terms, "keeper", script == LUA_RELEASE && request->job.is_keeper);
-    add_flag_if(terms, "history", script == LUA_PEEK && request->peek.history);
-    if (script == LUA_PEEK && request->peek.events)
+    add_flag_if(terms, "history", request->peek.history != NULL);
+    if (request->peek.events)
         add_named_arg(terms, "events", "", request->peek.events->only_if_failed ? "failed" : "all");
     if (script == LUA_ACQUIRE)
         add_acquire_named_args(terms, request);

@@ -6,7 +6,8 @@
 --             For a shared lock, whose list of holders expires with it, `who` is
 --             'GRANTS NAME FENCE' of one holder that would then count as dead.
 --             'GRANTS NOBODY' means that no holder would; a paused lock has that value, too
---       died  'FENCE NAME' of the last dead holder, until the next job result or release
+--       died  'FENCE NAME' of the last dead holder, until the next job result, or the next
+--             release of a grant that was used
 -- A shared lock may store a list of its unfinished holders in the pieces that follow `who`. Each
 -- entry is 'FENCE NAME', or UNCONFIRMED_ENTRY for a hand-off that the waiter has not confirmed.
 --
