@@ -196,18 +196,64 @@ has_rolled_back() {
     has_rolled_back
 }
 
-@test "vlock stop commits no half of an import that goes through a socket pair" {
+need_copies_of_sockets() {
     grep -q '^Seccomp:.0' /proc/self/status || skip 'vlock copies no socket under a seccomp filter'
     find_python
     "$PYTHON" -c 'import ctypes, os; assert ctypes.CDLL(None).syscall(438, os.pidfd_open(os.getpid()), 1, 0) >= 0' ||
         skip 'no pidfd_getfd(2) here'
+}
+
+# The pair is half closed, as under ksh93, and the loader gets its signal only when its script has died.
+@test "TERM to vlock commits no half of an import that goes through a socket pair" {
+    need_copies_of_sockets
     cat >join.py <<'P'
 import socket, subprocess
 near, far = socket.socketpair()
-dump, load = subprocess.Popen(["sh", "dump"], stdout=near), subprocess.Popen(["sh", "load"], stdin=far)
+far.shutdown(socket.SHUT_WR)
+dump, load = subprocess.Popen(["sh", "dump"], stdout=near), subprocess.Popen(["sh", "load.sh"], stdin=far)
 near.close(), far.close(), load.wait()
 P
+    importing "exec $PYTHON join.py"
+    kill -TERM "$MAIN"
+    ends 143 "$MAIN"
+    has_rolled_back
+}
+
+@test "vlock stop commits no half of an import through a socket pair that is nobody's stdin" {
+    need_copies_of_sockets
+    cat >join.py <<'P'
+import multiprocessing, os, time
+near, far = multiprocessing.Pipe()
+if os.fork():
+    far.close(), near.send("row"), time.sleep(1000)
+near.close(), far.recv(), open("began", "w")
+try:
+    far.recv()
+except EOFError:
+    open("committed", "w")
+P
     importing "exec $PYTHON join.py" -t 1h
+    gives 0 stop --yes "$K"
+    ends 79 "$MAIN"
+    [ ! -e committed ]
+}
+
+# The helper's 200 ms last longer than the grace here.
+@test "a writer that outlives its signal learns that its socket pair has no reader" {
+    need_copies_of_sockets
+    cat >join.py <<'P'
+import os, signal, socket, time
+near, far = socket.socketpair()
+if os.fork():
+    near.close(), time.sleep(1000)
+far.close(), os.dup2(near.fileno(), 0), signal.signal(signal.SIGTERM, signal.SIG_IGN), open("began", "w")
+try:
+    while near.send(b"row"):
+        time.sleep(0.02)
+except OSError:
+    open("rolled-back", "w")
+P
+    SLOWER=60 importing "exec $PYTHON join.py" -t 1h --kill-after 10s
     gives 0 stop --yes "$K"
     ends 79 "$MAIN"
     has_rolled_back
@@ -220,6 +266,16 @@ P
     ends 143 "$MAIN"
     [ -e finished ]
     [ ! -s err ]
+}
+
+# With a writer on its pipe, the filter would look like a daemon.
+@test "after INT, vlock waits for a filter in another session whose input has ended" {
+    echo 'cat; : >began; until [ -e ended ]; do sleep 0.01; done; sleep 0.3; : >finished' >pack
+    echo 'trap ": >ended; trap - INT; kill -INT $$" INT; while :; do sleep 0.01; done' >tool
+    importing 'setsid -w bash -c ": > >(sh pack)" >/dev/null 2>&1; sh tool; :'
+    kill -INT "$MAIN"
+    ends 130 "$MAIN"
+    [ -e finished ]
 }
 
 @test "a Python job with threads handles its TERM" {

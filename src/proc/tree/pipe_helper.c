@@ -38,26 +38,33 @@ struct helper_setup {
 
 /* ---- in the helper ---- */
 
-/* Waits until `until_ms`, or until the other end of `link` is closed. Closes each writing end that
- * has lost its last reader: an open FIFO would keep its unread data for the next one. Returns
- * early if no writing end is left and nothing else is to be kept. */
-static void keep_open(struct pipe_ends *ends, int link, bool keeps_more, int64_t until_ms) {
-    struct pollfd *polled = ends->writers, *parent = &polled[ends->count];
+/* Closes an end that has lost its last reader: an open FIFO would keep its unread data for the next
+ * one. Also closes a socket at which data arrives, or it would swallow the output of a writer that
+ * lives on. No data can arrive after POLLRDHUP, as at the writing end under ksh93. */
+static void close_if_needless(struct pollfd *end) {
+    if (end->revents == (POLLIN | POLLRDHUP)) {
+        end->events = 0;
+    } else if (end->revents) {
+        close(end->fd);
+        end->fd = -1;
+    }
+}
 
-    *parent = (struct pollfd){.fd = link, .events = POLLIN};
-    while (!parent->revents) {
-        int64_t left_ms = clock_earlier(until_ms - clock_now_ms(), WRITERS_MS);
-        bool keeps_any = keeps_more;
+/* Waits until `until_ms`, or until the other end of `link` is closed. Without a link, returns early
+ * once all `count` ends are closed. */
+static void keep_open(struct pollfd *ends, unsigned count, int link, int64_t until_ms) {
+    int64_t left_ms;
 
-        for (unsigned i = 0; i < ends->count; i++) {
-            if (polled[i].revents) {
-                close(polled[i].fd);
-                polled[i] = (struct pollfd){.fd = -1};
-            }
-            keeps_any |= polled[i].fd >= 0;
-        }
-        if (!keeps_any || left_ms <= 0 || poll(polled, ends->count + 1, (int)left_ms) < 0)
+    ends[count] = (struct pollfd){.fd = link, .events = POLLIN};
+    while (!ends[count].revents && (left_ms = until_ms - clock_now_ms()) > 0) {
+        bool is_any_open = link >= 0;
+
+        for (unsigned i = 0; i < count; i++)
+            is_any_open |= ends[i].fd >= 0;
+        if (!is_any_open || poll(ends, count + 1, (int)clock_earlier(left_ms, WRITERS_MS)) < 0)
             return;
+        for (unsigned i = 0; i < count; i++)
+            close_if_needless(&ends[i]);
     }
 }
 
@@ -72,13 +79,15 @@ _Noreturn static void helper_main(const struct tree *tree, int link, struct help
     pipes_open(tree, &setup->known, &ends);
     alarm(0);
     shutdown(link, SHUT_WR);
-    keep_open(&ends, link, true, CLOCK_NEVER);
+    keep_open(ends.writers, ends.count, link, CLOCK_NEVER);
     sent_ms = clock_now_ms();
-    keep_open(&ends, -1, false, sent_ms + clock_earlier(setup->keep_ms, READERS_MS));
+    keep_open(ends.writers, ends.count, -1, sent_ms + clock_earlier(setup->keep_ms, READERS_MS));
     for (unsigned i = 0; i < ends.count; i++)
         if (ends.readers[i] >= 0)
             close(ends.readers[i]);
-    keep_open(&ends, -1, setup->socket_count > 0, sent_ms + setup->keep_ms);
+    for (unsigned i = 0; i < setup->socket_count; i++)
+        ends.writers[ends.count++] = (struct pollfd){setup->fds[i], POLLIN | POLLRDHUP, 0};
+    keep_open(ends.writers, ends.count, -1, sent_ms + setup->keep_ms);
     file_close_fds_except(NULL, 0); /* an exit would first flush stdout, whose server may hang */
     _exit(EXIT_DONE);
 }
@@ -115,14 +124,14 @@ static bool has_several_processes(const struct tree *tree) {
     return living > 1;
 }
 
-/* An earlier helper lives out its time: only it may have the socket or FIFO of a dead writer. */
+/* An earlier helper stays: only it may have the socket or FIFO of a dead writer. */
 struct pipe_helper tree_start_pipe_helper(struct tree *tree, int64_t deadline_ms) {
     struct tree_pipe_helpers *helpers = &tree->pipe_helpers;
     int64_t now_ms = clock_now_ms(), quarter_ms = (deadline_ms - now_ms) / 4, left_ms;
-    struct pipe_helper helper = {-1, now_ms + clock_earlier(WAIT_MS, quarter_ms)};
+    struct pipe_helper helper = {.link = -1,
+                                 .ready_by_ms = now_ms + clock_earlier(WAIT_MS, quarter_ms)};
     struct helper_setup setup = {.keep_ms = clock_earlier(WRITERS_MS, quarter_ms)};
     int link[2];
-    pid_t pid;
 
     reap_helpers(helpers);
     if (!has_several_processes(tree) || quarter_ms <= 0 ||
@@ -130,12 +139,13 @@ struct pipe_helper tree_start_pipe_helper(struct tree *tree, int64_t deadline_ms
         socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, link) != 0)
         return helper;
     pipes_list_own(tree, &setup.known);
-    setup.socket_count = pipes_copy_sockets(tree, &setup.known, helper.ready_by_ms, setup.fds);
-    pid = fork_helper();
-    if (pid == 0)
+    setup.socket_count = /* half of the time is left for the pipes */
+        pipes_copy_sockets(tree, &setup.known, (now_ms + helper.ready_by_ms) / 2, setup.fds);
+    helper.pid = fork_helper();
+    if (helper.pid == 0)
         helper_main(tree, link[1], &setup);
-    if (pid > 0)
-        helpers->pids[helpers->count++] = pid;
+    if (helper.pid > 0)
+        helpers->pids[helpers->count++] = helper.pid;
     close(link[1]);
     while (setup.socket_count)
         close(setup.fds[--setup.socket_count]);
@@ -152,6 +162,12 @@ void tree_dismiss_pipe_helper(struct tree *tree, struct pipe_helper helper) {
     tree->pipe_helpers.stuck_at_ms = clock_now_ms() + WRITERS_MS + (int64_t)OPEN_S * 1000;
 }
 
+void tree_kill_pipe_helpers_except(const struct tree *tree, pid_t spared) {
+    for (unsigned i = 0; i < tree->pipe_helpers.count; i++)
+        if (tree->pipe_helpers.pids[i] != spared)
+            kill(tree->pipe_helpers.pids[i], SIGKILL);
+}
+
 bool tree_is_pipe_helper(const struct tree *tree, pid_t pid) {
     for (unsigned i = 0; i < tree->pipe_helpers.count; i++)
         if (tree->pipe_helpers.pids[i] == pid)
@@ -165,13 +181,10 @@ bool tree_keeps_pipes_open(struct tree *tree) {
 }
 
 void tree_end_pipe_helpers(struct tree *tree, int64_t deadline_ms) {
-    struct tree_pipe_helpers *helpers = &tree->pipe_helpers;
-
-    if (!helpers->count)
+    if (!tree->pipe_helpers.count)
         return;
     deadline_ms = clock_earlier(deadline_ms, clock_now_ms() + WAIT_MS);
-    for (unsigned i = 0; i < helpers->count; i++)
-        kill(helpers->pids[i], SIGKILL);
+    tree_kill_pipe_helpers_except(tree, 0);
     while (tree_keeps_pipes_open(tree) && clock_now_ms() < deadline_ms)
         poll(NULL, 0, CHECK_MS);
 }

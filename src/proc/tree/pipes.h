@@ -27,8 +27,9 @@ struct known_files {
 
 struct pipe_ends {
     unsigned count;
-    int readers[PIPES_MAX];               /* -1 for a FIFO */
-    struct pollfd writers[PIPES_MAX + 1]; /* the caller may use the one after the last */
+    int readers[PIPES_MAX]; /* -1 for a FIFO */
+    /* The caller may append the copies of sockets, and one more descriptor. */
+    struct pollfd writers[PIPES_MAX + PIPES_MAX_SOCKETS + 1];
 };
 
 /* Sets *known to our own pipes and sockets. Each function below may then add to it once. */
@@ -39,8 +40,8 @@ void pipes_list_own(const struct tree *tree, struct known_files *known);
  */
 void pipes_open(const struct tree *tree, struct known_files *known, struct pipe_ends *ends);
 
-/* Copies the ends of socket pairs, which Node.js and ksh93 use as pipes, until `deadline_ms`.
- * Returns how many. Under Yama, only an ancestor of the processes may do that. */
+/* Copies the ends of socket pairs, which Node.js, Python and ksh93 use as pipes, until
+ * `deadline_ms`. Returns how many. Under Yama, only an ancestor of the processes may do that. */
 unsigned pipes_copy_sockets(const struct tree *tree, struct known_files *known, int64_t deadline_ms,
                             int copies[PIPES_MAX_SOCKETS]);
 

@@ -88,13 +88,20 @@ static void test_orphans(void) {
     }
 }
 
-static void test_stuck_helper(void) {
+static void test_end_of_helpers(void) {
+    siginfo_t info;
+    pid_t earlier;
+
     new_job();
     start(OPEN_PIPE);
     start(0);
-    for (int i = 0; i <= TREE_MAX_PIPE_HELPERS; i++)
-        check(tree_signal(&tree, SIGTERM, CLOCK_NEVER) == 2, "signal %d spares earlier helpers", i);
-    set_time(2000); /* the helpers' clocks still stand */
+    require(signal_orphans(SIGTERM));
+    earlier = tree.pipe_helpers.pids[0];
+    tree_signal(&tree, SIGTERM, CLOCK_NEVER);
+    require(waitid(P_PID, (id_t)earlier, &info, WEXITED | WNOWAIT | __WALL) == 0);
+    check(tree_keeps_pipes_open(&tree) && !tree_is_pipe_helper(&tree, earlier),
+          "the helper of a stop replaces that of a cancel");
+    set_time(2000); /* the helper's clock still stands */
     check(!tree_keeps_pipes_open(&tree), "nothing waits for a helper that does not end");
     set_time(0);
 }
@@ -134,7 +141,7 @@ int main(void) {
     test_whole_tree();
     test_no_helper();
     test_orphans();
-    test_stuck_helper();
+    test_end_of_helpers();
     test_which_pipes();
     test_which_fifos();
     return end_job_tests();
