@@ -4,18 +4,10 @@
 --       removed   'ID ID =NAME ' for each removal: the waiters' request ids, and the operator
 --       promoted  'ID TICKET =NEW ' for each waiter that was moved ahead: the ticket with which it
 --                 had arrived, and its new one. 4.1.0 writes no '=NEW '
--- Relies on: an acquire that waits to call tell_if_removed() before it changes anything. A waiter
--- that is merely missing from the queue joins it again.
+-- Relies on: an acquire that waits to ask removed.lua before it changes anything. A waiter that
+-- is merely missing from the queue joins it again.
 
 local REMOVED_BYTES, PROMOTED_BYTES = 8192, 4096 -- how much of the earlier entries a new one keeps
-
--- Returns true, and names the operator in the reply, if the caller's acquire was removed.
-local function tell_if_removed(keys)
-  local removed = try('HGET', keys.fences, 'removed')
-  local at = removed and string.find(removed, id .. ' ', 1, true)
-  if at then tell('removed', string.match(removed, '=(%S+) ', at) or '-') end
-  return at and true
-end
 
 local function steering_of(lock)
   local keys, steering, promoted = lock.keys, {}, nil

@@ -1,5 +1,5 @@
 --@script keys=5 #!lua flags=allow-oom
---@parts state lock names grants events deaths pauses skips free waiters queue handoff undo steering plain
+--@parts state lock names grants events deaths pauses skips free waiters queue handoff undo removed plain
 --@group-variant shares group
 -- Undoes the acquire with this id. Leaves a mark that refuses the acquire if it is still on its
 -- way, gives up its place in the queue, and releases the lock if the acquire has got it.
