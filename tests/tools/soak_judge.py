@@ -693,15 +693,13 @@ class Judge:
         """Finds removed waiters that ran their command, or that `status` has shown in that queue again."""
         for call, turn in self.steered_turns("remove"):
             sightings = [it for it in self.calls[call.name] if it.began > call.ended and turn.note in it.waiters]
-            if turn.granted is not None or turn.program != "new" or sightings:
-                yield [call, turn, *sightings[:1]], turn.program == "new" and \
+            if turn.granted is not None or sightings:
+                yield [call, turn, *sightings[:1]], \
                     self.faults_during({FAILOVER, DATA_LOSS}, [call.name], call.began, turn.ended) and "lost data"
 
     def find_ignored_promotions(self):
         """Finds promoted waiters that `status` has then shown behind another waiter."""
         for call, turn in self.steered_turns("promote"):
-            if turn.program != "new":
-                yield [call, turn], None
             for query in self.calls[call.name]:
                 if query.began > call.ended and turn.note in query.waiters[1:]:
                     yield [call, turn, query], self.explain_lost_place(call, turn, query)
@@ -747,7 +745,7 @@ class Judge:
             signals = [SIGNAL_SENT_BY[deed]] if deed in SIGNAL_SENT_BY else []
             if verb == "nested" or entry.status in EXPECTED_STATUSES[verb]:
                 continue
-            if verb in ("promote", "remove", "clear") and entry.status in (64, 76):
+            if verb in ("promote", "remove", "clear") and entry.status == 64:
                 yield [entry], self.explain_refused_steering(entry)
             elif entry.status == 69:
                 yield [entry], self.explain_unreachable(entry)
@@ -761,9 +759,7 @@ class Judge:
 
     def explain_refused_steering(self, call):
         turns = [turn for turn in self.turns[call.name] if turn.began < call.ended]
-        if call.status == 64:
-            return call.verb == "promote" and any(turn.limit > 1 for turn in turns) and "shared"
-        return any(turn.program != "new" and call.target in ("", turn.note) for turn in turns) and "an older waiter"
+        return call.verb == "promote" and any(turn.limit > 1 for turn in turns) and "shared"
 
     def explain_failed_pause_or_resume(self, call):
         """Returns why the call may have failed. A resume may be refused only while a run with --during-pause holds the
