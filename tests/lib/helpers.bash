@@ -9,8 +9,8 @@
 # interrupt (setpriv --pdeathsig). So do not start them from a subshell.
 # shellcheck shell=bash
 
-# These replace two functions of bats, which would take a third of the time of a short test. A bats that has other
-# names for them is only slower. The first runs before each command, to note the line for the report of a failure.
+# These replace two functions of bats, which would take a third of the time of a short test.
+# The first runs before each command, to note the line for the report of a failure.
 if ((${BATS_TRACE_LEVEL:-0} == 0)); then
     # shellcheck disable=SC2034,SC2317 # for bats
     bats_debug_trap() {
@@ -19,7 +19,9 @@ if ((${BATS_TRACE_LEVEL:-0} == 0)); then
         BATS_DEBUG_LAST_STACK_TRACE=("${BASH_LINENO[0]} ${FUNCNAME[1]} $1")
     }
 fi
-get_mills_since_epoch() { echo $((${EPOCHREALTIME/[^0-9]/} / 1000)); }
+if [[ $BATS_VERSION == 1.8.* ]]; then # later versions call it with a variable
+    get_mills_since_epoch() { echo $((${EPOCHREALTIME/[^0-9]/} / 1000)); }
+fi
 
 bats_require_minimum_version 1.8.0
 
