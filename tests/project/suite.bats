@@ -680,7 +680,7 @@ crowds_are_skipped() {
 
 @test "a long run names its ten slowest jobs, the slowest first" {
     repository
-    for number in {1..11}; do put $number.bats '' any; done
+    for number in {1..11}; do put "$number.bats" '' any; done
     echo 'echo 0 0 0 >"$(mkdir -p "$1/tests/results"; echo "$1/tests/results/$2.count")"
         echo "ok      release/$2: 1 ok, ${2%.*} s, $((20 - ${2%.*})) s of a processor"' >repo/tests/lib/one.sh
     runs VLOCK_TEST_BUILDS=release --rest
