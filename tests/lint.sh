@@ -39,6 +39,7 @@ lint_luacheck() {
     luacheck -q --no-color --std lua51 --read-globals redis KEYS ARGV --ignore 211/knows_run 211/GONE 211/GROUP \
         211/STOP 211/now 211/read_record 211/lock_of 211/shares_of 211/group_of 211/free \
         211/has_no_queue 211/texts_of 211/tell_server 211/young_for 211/note_user 211/with_user \
+        211/user_field 211/own_user \
         -- build/lint
 }
 
