@@ -118,7 +118,10 @@ static void record_failed_renewal(struct supervised *s, const struct messages *m
 static void on_loss_reported_by_store(struct supervised *s, const struct messages *messages,
                                       const struct lock *lock, const struct answer *answer) {
     char holder[HOLDER_BYTES];
+    bool may_be_released =
+        answer->loss_reason == LOSS_REASON_RELEASED || (lock->adopted && !answer->grant.stopping);
 
+    step_publish_end(lock->name, may_be_released ? GRANT_RELEASED : GRANT_LOST);
     if (answer->loss_reason == LOSS_REASON_RELEASED &&
         !lock->adopted) { /* by the command, or another process */
         if (is_renewing_lease(s) && !set_has_state(s->locks, MEMBER_HELD))
@@ -138,6 +141,7 @@ static void on_loss_reported_by_store(struct supervised *s, const struct message
  * or empty. */
 static void on_renewal_timeout(struct supervised *s, const struct messages *messages,
                                const struct lock *lock, const struct error *last_error) {
+    step_publish_end(lock->name, GRANT_LOST);
     if (!*last_error->text && s->loss.unrenewed_lock)
         last_error = &s->loss.renewal_error;
     error_set(&s->loss.why, LOST, EXIT_NOT_OWNED, "the lease was not renewed in time");
@@ -162,7 +166,6 @@ void loss_on_lock_event(struct supervised *s, const struct lock_event *event) {
         record_failed_renewal(s, &messages, event);
     if (event->type != LOCK_LOST)
         return;
-    step_publish_loss(lock->name);
     if (event->by.type == STORE_ANSWERED && event->by.outcome == LOST)
         on_loss_reported_by_store(s, &messages, lock, &event->by.answer);
     else

@@ -1,51 +1,71 @@
-/* second_line.c - finds out whether a locked script still holds its locks. */
+/* second_line.c - finds out whether a locked script has released one of its locks. */
 #include "cli/script/second_line.h"
 
 #include <stdlib.h>
 
 #include "acquire/acquisition.h"
+#include "base/clock.h"
 #include "base/words.h"
 #include "cli/context/context.h"
 #include "inherit/steps.h"
 
-/* Asks the store, because a run hears of a release only a moment later. */
-static bool is_gone(struct context *ctx) {
-    const struct pick pick = context_pick_tokens(ctx, ctx->name, TO_CHECK);
-    /* A caller may have written the store's URL in another way. */
-    const struct inherited *run = pick.run || ctx->options->value[OPT_ANY]
-                                      ? pick.run
-                                      : inherited_find(inherited_all(), FROM_RUN, ctx->name, NULL);
+/* The line may be part of a trap that has only seconds left, so it never waits for an outage. */
+enum { ASK_MS = 500, GUARD_POLL_MS = 10 };
+
+/* Returns true if the store answers in time that the grant of `run` has ended, and that no other
+ * token of the script holds the lock. A store that has lost its data does not know. */
+static bool has_ended_in_store(struct context *ctx, const struct pick *pick,
+                               const struct inherited *run, int64_t deadline_ms, bool *is_held) {
+    const struct request peek = {.kind = REQ_PEEK, .token = "", .retry.patient = true};
     const struct inherited *holder = NULL;
     struct answer answer;
     struct error ignored;
     enum outcome outcome;
 
-    if (!run)
+    ctx->connect.connect_timeout_ms = ASK_MS;
+    if (clock_now_ms() >= deadline_ms || context_open_store(ctx, &ignored) != DONE)
         return false;
-    outcome = context_open_store(ctx, &ignored);
-    if (outcome == DONE)
-        outcome = find_inherited_token_holding_lock(ctx->at, &ctx->loop, &pick,
-                                                    (struct request){.kind = REQ_PEEK, .token = ""},
-                                                    connect_deadline_ms(&ctx->connect), &holder,
-                                                    &answer, &ignored);
-    if (outcome == LOST) /* `vlock stop` leaves the lock to the script's trap */
-        return !(answer.grant.stopping && answer.fence == run->lock.fence);
-    return outcome != DONE && step_has_published_loss(run);
+    outcome = find_inherited_token_holding_lock(ctx->at, &ctx->loop, pick, peek, deadline_ms,
+                                                &holder, &answer, &ignored);
+    *is_held = outcome == DONE;
+    return outcome == LOST && answer.fence >= run->lock.fence;
 }
 
-static bool has_lost(const struct options *options, char *name, const struct startup_state *found) {
+/* The store knows first that the lock is gone, but only the run can tell a release from a loss. */
+static bool is_released(struct context *ctx, int64_t deadline_ms) {
+    const struct pick pick = context_pick_tokens(ctx, ctx->name, TO_CHECK);
+    /* A caller may have written the store's URL in another way. */
+    const struct inherited *run = pick.run || ctx->options->value[OPT_ANY]
+                                      ? pick.run
+                                      : inherited_find(inherited_all(), FROM_RUN, ctx->name, NULL);
+    bool is_held = false;
+
+    if (!run)
+        return false;
+    if (!has_ended_in_store(ctx, &pick, run, deadline_ms, &is_held))
+        return !is_held && step_published_end(run) == GRANT_RELEASED;
+    deadline_ms = clock_now_ms() + ASK_MS;
+    while (step_published_end(run) == GRANT_LASTS && clock_now_ms() < deadline_ms)
+        loop_sleep(&ctx->loop, clock_now_ms() + GUARD_POLL_MS);
+    return step_published_end(run) != GRANT_LOST;
+}
+
+static bool has_released(const struct options *options, char *name,
+                         const struct startup_state *found, int64_t deadline_ms) {
     char *operands[] = {name, NULL};
     struct options of_name = *options;
     struct context ctx = {0};
     struct error ignored;
-    bool is_lost;
+    bool is_gone;
 
     of_name.operands = operands;
     of_name.is_script = true;
     of_name.value[OPT_QUIET] = "";
-    is_lost = context_init(&ctx, &of_name, found, false, &ignored) == DONE && is_gone(&ctx);
+    of_name.verbose = 0;
+    is_gone = context_init(&ctx, &of_name, found, false, &ignored) == DONE &&
+              is_released(&ctx, deadline_ms);
     context_close(&ctx);
-    return is_lost;
+    return is_gone;
 }
 
 /* The script may have unset the variables of its run, but the shell was started with them. */
@@ -67,11 +87,12 @@ enum outcome second_line_check(const struct options *options, const struct shell
     char *const *names = options->lock_count ? options->locks : options->operands;
     unsigned count = options->lock_count ? options->lock_count : 1;
     struct options line = *options;
+    int64_t deadline_ms = clock_now_ms() + ASK_MS;
 
     if (!line.inherited.in_run && recall_runs(&line, shell, why) != DONE)
         return FAILED;
     for (unsigned i = 0; i < count && !options->value[OPT_OVERLAP]; i++)
-        if (has_lost(&line, names[i], found))
+        if (has_released(&line, names[i], found, deadline_ms))
             return error_set(why, LOST, EXIT_NOT_OWNED,
                              "this script has released or lost the lock '%s', and a second line "
                              "cannot take it again: put the later part under vlock run NAME -- "

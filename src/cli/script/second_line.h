@@ -7,9 +7,9 @@
 #include "conf/options/options.h"
 #include "proc/child/child.h"
 
-/* Checks that the script still holds the locks of `options`, which its first line has taken.
- * LOST/79 if it has released or lost one. If the store does not answer, the run around the script
- * decides, so an outage that the run survives does not end the script. */
+/* Returns LOST/79 if the script has released a lock of `options`, which its first line has taken,
+ * or if that lock is gone and the script's run does not know why. A loss that the run has seen is
+ * left to its --on-lost, so that neither `warn` nor a trap's clean-up is cut short. */
 enum outcome second_line_check(const struct options *options, const struct shell *shell,
                                const struct startup_state *found, struct error *why);
 
