@@ -4,6 +4,7 @@
 # bats file_tags=once
 
 load ../lib/helpers
+load ../lib/queues
 load ../lib/recipes
 load ../lib/transcripts
 
@@ -110,6 +111,26 @@ prepare_ci_job() {
     ends 0 "$SECOND"
     logged 'make '{migrate,deploy,migrate,deploy}' under deploy'
     gives 1 locked deploy
+    await_keepers
+    stop_server
+}
+
+@test "Lock the steps of a CI job: the deploy follows the migration, although the server is down between them" {
+    prepare_ci_job
+    sed -i 's/^vlock acquire/& -t 10m/; /make deploy/s/^vlock run/touch second; &/' job
+    sed -i '/make migrate/a touch migrated; until [ -e down ]; do sleep 0.05; done' job
+    background ./job
+    script=$!
+    until_true 30 test -e migrated
+    SERVER_PASSWORD=sesame cli shutdown save
+    until_true 30 is_over "$SERVER_PID"
+    touch down
+    until_true 30 test -e second
+    read -ra impatient < <(sed -n 's/ -w 1m//; s/.*; vlock //p' job)
+    gives 69 "${impatient[@]/'"$file"'/$(echo tmp.??????????)}"
+    SERVER_PASSWORD=sesame start_again --requirepass sesame
+    ends 0 $script
+    logged 'make '{migrate,deploy}' under deploy'
     await_keepers
     stop_server
 }
