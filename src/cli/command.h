@@ -37,6 +37,9 @@ const struct command *command_find(const char *name);
  * returns FAILED/64. */
 enum outcome command_unknown(const char *name, struct error *why);
 
+/* Returns true if command_unknown() knows what `name` stands for, such as a synonym or a URL. */
+bool command_has_advice(const char *name);
+
 /* Prints the overview of commands on stderr, when vlock is run without arguments. Returns the exit
  * status. */
 int help_print_overview(void);

@@ -162,9 +162,6 @@ static void print_failed_step(const struct line_printer *t, const struct last_re
 static void print_missing_result(const struct line_printer *t, const struct last_result *history,
                                  bool held) {
     char who[HOLDER_BYTES], when[HOLDER_WHEN_BYTES];
-    /* Scripts may match the lines "no result" and "no death" of the manual. A terminal gets both
-     * facts in one line. */
-    bool for_scripts = !t->zone && (history->has_run || history->died);
     bool is_pause = last_result_is_expired_pause(history);
 
     if (history->stale)
@@ -173,11 +170,11 @@ static void print_missing_result(const struct line_printer *t, const struct last
                    : history->has_run ? "a later"
                                       : "the last",
                    is_pause        ? "has let its lease expire"
-                   : for_scripts   ? "has died, or was no 'vlock run'"
                    : history->died ? "has died"
                                    : "was no 'vlock run', or its command released the lock");
-    if (history->stale && for_scripts && !history->died)
-        print_line(t, "no death", "it was no 'vlock run', or its command released the lock");
+    /* The manual promises this line to scripts. On a terminal, the line above says enough. */
+    if (history->stale && history->has_run && !history->died && !t->zone)
+        print_line(t, "no death", "that holder has ended normally");
     if (!history->died)
         return;
     holder_format_name(who, sizeof who, history->dead);

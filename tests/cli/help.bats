@@ -57,7 +57,7 @@ with_pipe() {
     [[ $output == *export*VLOCK_TOKEN*--token-file* ]]
     for command in $(commands); do
         gives 0 help "$command"
-        [[ ${output//$'\n'/ } != *'one more operand'* ]] || echo "$command" >>found
+        [[ ${output//$'\n'/ } != *'printed after NAME'* ]] || echo "$command" >>found
     done
     [ "$(sort found | xargs)" = 'extend owned reacquire release' ]
 }
@@ -88,7 +88,7 @@ with_pipe() {
 
 @test "help run explains DUR at its first use, with examples that work, and names a section that exists" {
     gives 0 help run
-    [[ ${output//$'\n'/ } == *'see BACKGROUND PROCESSES in the manual'* ]]
+    [[ ${output//$'\n'/ } == *"see BACKGROUND PROCESSES in 'man vlock-run'"* ]]
     grep -qx '.Sh BACKGROUND PROCESSES' "$TESTS/../man/vlock-run.1"
     first=$(grep -m 1 DUR <<<"$output")
     [[ $first == 'DUR is a duration'* ]]

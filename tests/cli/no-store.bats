@@ -5,7 +5,7 @@ load ../lib/helpers
 
 setup_file() { start_store local; }
 
-NO_STORE=('no store is set' "to try vlock, add '-u local:'" "write 'url = valkey://HOST' into /etc/vlock/vlock.conf")
+NO_STORE=('no store is set' "for this user alone, add '-u local:'" "write 'url = valkey://HOST' into /etc/vlock/vlock.conf")
 
 # with_system_file LINE...: lets `vlock` and `gives` see these lines as /etc/vlock/vlock.conf, and no VLOCK_URL.
 with_system_file() {
@@ -76,7 +76,7 @@ with_system_file() {
     says "${NO_STORE[@]}"
     grep -qE '^url +\(none\)' <<<"$output"
     gives 78 doctor
-    [[ $output == *'no store is set'*"do: to try vlock"*'/etc/vlock/vlock.conf'* ]]
+    [[ $output == *'no store is set'*"do: for this user alone"*'/etc/vlock/vlock.conf'* ]]
 }
 
 @test "a token file names the store, so later commands need no other setting" {

@@ -100,12 +100,13 @@ static void print_conversion_summary(const struct messages *messages,
 
     if (locks) {
         message_note(messages, "a later host repeats a run that did not exit with 0");
-        message_note(messages, "a tick is skipped while the last run lasts: if runs are meant to "
-                               "overlap, write '" CRONTAB_OVERLAP "' above the job");
+        message_note(messages,
+                     "a job does not start while its previous run is still at work: if "
+                     "runs are meant to overlap, write '" CRONTAB_OVERLAP "' above the job");
     }
     overlaps = print_jobs_with_result(
         messages, reports, CRONTAB_OVERLAPS,
-        "these jobs will run once for each tick, on one host, and their runs may "
+        "these jobs will run once at each scheduled time, on one host, and their runs may "
         "overlap:");
     if (locks || overlaps)
         print_conversion_caveats(messages, setup);
