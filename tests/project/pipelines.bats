@@ -93,6 +93,22 @@ in_folder() {
     done
 }
 
+@test "github: a called job with a scope of its own is told that its run holds the lock" {
+    job_succeeds true mode=acquire ttl=10m scope=caller
+    job true name="$K" mode=acquire ttl=10m scope=called
+    until_true 30 has out "holds the lock itself, with another 'scope'"
+    not has out ::warning
+    kill -INT "$JOB"
+    fails "$K was not acquired"
+    job true name="$K" mode=acquire ttl=10m scope=called wait=0
+    fails "$K is busy" "with another 'scope'" 'mode: check' 'to wait longer'
+    job true name="$K" mode=check scope=called
+    fails "$K is not held by this run" "with another 'scope'"
+    job_succeeds true mode=check scope=caller
+    job_succeeds true mode=release scope=caller
+    is_left_alone
+}
+
 @test "github: a further step pauses a run's lock with release --pause" {
     job_succeeds true mode=acquire ttl=10m
     step=$(grep -o 'vlock release --pause 1d "$VLOCK_NAME"' "$TESTS/../docs/ci.md")
