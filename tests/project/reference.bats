@@ -49,6 +49,30 @@ is_current() {
 }
 
 # bats test_tags=same
+@test "vlock refuses each pair of options that the reference lists as a conflict" {
+    declare -A values=([--on-lost]=warn [--once]=day [--any]=a,b [--token-env]=K [--promote]=a:1 [--remove]=a:1)
+    with_value() {
+        if grep -qE -e "\| \`(-., )?$1 [^ ]" "$TESTS/../docs/reference.md"; then echo "$1=${values[$1]-2}"; else echo "$1"; fi
+    }
+    sed -n '/^## Options that exclude/,/^## /s/^| `/`/p' "$TESTS/../docs/reference.md" | tr -d '`,' >rows
+    [ "$(wc -l <rows)" -ge 25 ]
+    while IFS='|' read -ru 7 ones others _; do
+        for one in $ones; do
+            for other in $others; do
+                case $one in
+                    --promote | --remove) words=(queue "$K") ;;
+                    --system) words=(crontab) ;;
+                    *) words=(run "$K" -- true) ;;
+                esac
+                [[ "$one $other" != *--any* ]] || words=(run -- true)
+                gives 64 "${words[0]}" "$(with_value "$one")" "$(with_value "$other")" "${words[@]:1}" </dev/null
+                says 'do not go together'
+            done
+        done
+    done 7<rows
+}
+
+# bats test_tags=same
 @test "the reference explains a lease, and each guide that speaks of one defines it or links to that" {
     grep '^- \*\*lease:\*\* .*time to live' "$TESTS/../docs/reference.md"
     for page in "$TESTS"/../README.md "$TESTS"/../docs/*.md; do
