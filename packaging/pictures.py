@@ -140,6 +140,20 @@ def wait():
     return [waiting, terminal.result()]
 
 
+def front():
+    """A deploy waits for its turn, and the history shows why a backup has failed"""
+    waiting, _ = wait()
+    with open("backup.sh", "w") as script:
+        script.write("#!/bin/sh\necho 'Fatal: wrong password or no key found' >&2\nexit 1\n")
+    os.chmod("backup.sh", 0o755)
+    with open("cron.log", "w") as log:
+        on_host("db-1", 911, "vlock", "run", "--keep-output", "--note", "", "backup", "--", "./backup.sh",
+                stderr=log).wait()
+    terminal = Terminal()
+    terminal.enter("vlock history --failed --since 3d")
+    return [waiting, terminal.result()]
+
+
 def list_():
     """The locks of a server, and who waits for one of them"""
     terminal = Terminal()
@@ -215,7 +229,7 @@ def picture(title, screens):
 
 def main():
     with server():
-        for scene in (list_, wait, runs, doctor):
+        for scene in (list_, wait, front, runs, doctor):
             path = os.path.join(sys.argv[1], scene.__name__.rstrip("_") + ".svg")
             drawing = picture(scene.__doc__, scene())
             with open(path, "w", encoding="utf-8") as file:

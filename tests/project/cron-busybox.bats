@@ -55,7 +55,7 @@ SH
     write_busybox_host
     install -D "$VLOCK_BIN" bin/vlock
     for job in bin/{sync-orders,pg_dump,import-orders,incremental-backup,full-backup,send-report} \
-        bin/{backup.sh,send-invoices,certbot} sbin/backup; do
+        bin/{backup.sh,send-invoices,certbot,rsync} sbin/backup; do
         install /dev/stdin "$job" <<'SH'
 #!/bin/sh
 echo "${0##*/} $(vlock config | grep -c unix:///run/store/sock)" >>/run/home/ran
@@ -74,11 +74,12 @@ SH
     tail said* busybox-*/{ran,mail,vlock.err} || :
 
     cd busybox-configured
-    jobs=(backup backup.sh certbot full-backup import-orders incremental-backup pg_dump send-invoices send-report sync-orders)
+    jobs=(backup backup.sh certbot full-backup import-orders incremental-backup pg_dump rsync send-invoices send-report
+        sync-orders)
     diff <(sort -u ran) <(printf '%s 1\n' "${jobs[@]}")
     gives 0 list -a --names
-    names=(backup "certbot-$(hostname)" disk dump full import{,-alone} incremental invoices nightly orders{,-0400,-0730} overdue
-        production:mail report staging:mail sync{,-alone})
+    names=(backup "certbot-$(hostname)" disk dump full import{,-alone} incremental invoices mirror nightly orders{,-0400,-0730}
+        overdue production:mail report staging:mail sync{,-alone})
     [ "${lines[*]}" = "${names[*]}" ]
     grep '^To: root|.*|overdue .* exit 1 ' mail
     grep '^To: root|the disk is full|$' mail

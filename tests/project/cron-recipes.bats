@@ -191,7 +191,7 @@ others_wait() {
     not grep . mail
 }
 
-@test "A job that must not run twice: after a success, a failure or a kill, no host runs it again for 20 hours" {
+@test "A job that must not run twice: after a success, a failure or a kill, no host runs it again until the next night" {
     with_programs
     line=$(tick 'A job that must not run twice')
     for wanted in 0 3 137; do
@@ -201,20 +201,94 @@ others_wait() {
         not grep . mail
         if ((wanted == 137)); then kill -KILL "$FIRST"; else touch go; fi
         ends $wanted "$FIRST"
-        until_true 30 shows invoices .last_run
+        until_true 30 is_free invoices
         touch go
         : >mail
         cron_runs 0 "$line"
         not grep . mail
         [ "$(wc -l <log)" -eq 1 ]
-        failures=$(sh -c "$(inline_code docs/cron.md 'A job that must not run twice' '^vlock history') --json")
-        [ "$(jq '.events | length' <<<"$failures")" -eq $((wanted != 0)) ]
-        ttl_between invoices $((19 * 3600000)) $((20 * 3600000))
-        cli pexpire invoices 1 # instead of waiting for the next night
-        until_true 30 is_free invoices
-        cron_runs 0 "$line"
-        [ "$(wc -l <log)" -eq 2 ]
+        gives $((wanted != 0)) list --late 0
+        cron_runs 0 "${line/ $(inline_code docs/cron.md 'A job that must not run twice' ^--tries)/}"
+        [ "$(wc -l <log)" -eq $((1 + (wanted != 0))) ]
     done
+}
+
+@test "A nightly job on many hosts: a job that always fails runs on three of five hosts" {
+    with_programs
+    line=$(nightly_line)
+    BROKEN=1 first_host_starts "$line"
+    hosts=("$FIRST")
+    for _ in 1 2 3 4; do
+        BROKEN=1 cron_starts "$line"
+        hosts+=($!)
+    done
+    until_true 30 shows backup '.waiting == 4'
+    touch go
+    for host in "${hosts[@]}"; do wait "$host" || :; done
+    logged 'backup broken'{,,}
+    not grep . mail
+}
+
+@test "A status that is no failure: rsync's 24 counts as a success, and any other status stays" {
+    with_programs
+    line=$(tick 'A status that is no failure')
+    install /dev/stdin bin/rsync <<<$'#!/bin/sh\necho $STATUS >>log; exit $STATUS'
+    for good in 24 0; do
+        next_night
+        STATUS=23 cron_runs 23 "$line"
+        for _ in 1 2; do STATUS=$good cron_runs 0 "$line"; done
+        logged 23 $good
+        not grep . mail
+    done
+}
+
+@test "A job that must run while the server is down: it runs once in an outage, and otherwise only under the lock" {
+    with_programs
+    line=$(recipe 'A job that must run while the server is down')
+    touch go
+    BROKEN=1 sh -c "$line"
+    for _ in 1 2; do sh -c "$line"; done
+    VLOCK_URL=unix://$PWD/down sh -c "${line/-w 10m/-w 200ms}"
+    logged 'backup broken' backup ''
+}
+
+@test "Send failures to a chat: three hosts post each failure once, also after the chat was down" {
+    command -v curl || skip 'there is no curl here'
+    with_programs
+    recipe 'Send failures to a chat' | install /dev/stdin post
+    background python3 -c 'import http.server, os
+class Hook(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        if not os.path.exists("down"):
+            with open("posts", "ab") as posts:
+                posts.write(body + b"\n")
+        self.send_response(503 if os.path.exists("down") else 200)
+        self.end_headers()
+server = http.server.HTTPServer(("127.0.0.1", 0), Hook)
+with open("port", "w") as port:
+    print(server.server_port, file=port)
+server.serve_forever()'
+    chat=$!
+    until_true 30 test -s port
+    inline_code docs/cron.md 'Send failures to a chat' ^url | sed "s|https://chat.example|http://127.0.0.1:$(<port)|" >~/chat.conf
+    export no_proxy=127.0.0.1
+    gives 1 run backup -- false
+    gives 0 run good -- true
+    touch down
+    not ./post
+    rm down
+    gives 1 run 'a "b" \c' -- false
+    hosts=()
+    for _ in 1 2 3; do
+        cron_starts ./post
+        hosts+=($!)
+    done
+    for host in "${hosts[@]}"; do ends 0 "$host"; done
+    cron_runs 0 ./post
+    not grep . mail
+    jq -r .text posts | LC_ALL=C sort | diff - <(printf "%s has failed on $(hostname)\n" 'a "b" \c' backup)
+    kill $chat
 }
 
 # on_host NAME STATUS LINE: runs LINE on a host with that name.
@@ -224,6 +298,7 @@ on_host() { cron_runs "$2" "unshare -ru sh -c 'hostname $1 && exec sh -c \"\$0\"
     unshare -ru true || skip 'no namespaces can be made here'
     with_programs
     line=$(tick 'A job that each host needs')
+    [ "$line" = "$(readme_recipe 'Guard a cron job' 3 | cron_commands)" ]
     touch go
     for _ in 1 2; do on_host web1 0 "$line"; done
     BROKEN=1 on_host web2 3 "$line"

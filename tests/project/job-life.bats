@@ -157,7 +157,7 @@ install_table() { run_as_operator 'crontab table; touch /var/spool/cron/crontabs
 install_crontab() {
     {
         recipe 'One host' | grep '^PATH='
-        recipe 'A nightly job with three tries' | sed "$1"
+        recipe 'A nightly job that is retried later' | sed "$1"
         recipe 'One alert for all jobs, by mail'
     } >table
     install_table

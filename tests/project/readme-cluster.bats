@@ -13,7 +13,7 @@ README=$TESTS/../README.md
 with_programs() {
     mkdir bin
     ln -s "$VLOCK_BIN" bin/vlock
-    witness bin/{make,sync-orders,backup.sh}
+    witness bin/{make,sync-orders,backup.sh,certbot}
     export PATH=$PWD/bin:$PATH TMPDIR=$PWD
 }
 
@@ -24,7 +24,8 @@ with_programs() {
     readme_recipe 'Guard a cron job' | cron_commands | sed 's/-u local: //' >>script
     observe sh -e script
     [ "$status/$output$stderr" = 0/ ]
-    logged 'make deploy under deploy'{,,} 'sync-orders under sync' 'backup.sh under backup'
+    logged 'make deploy under deploy'{,,} 'sync-orders under sync' 'backup.sh under backup' \
+        "certbot renew -q under certbot-$(hostname)"
 }
 
 @test "the README's runs do the same with their options after NAME" {

@@ -6,7 +6,6 @@
 load ../lib/helpers
 load ../lib/queues
 load ../lib/recipes
-load ../lib/transcripts
 
 setup_file() {
     export BATS_NO_PARALLELIZE_WITHIN_FILE=1
@@ -22,13 +21,10 @@ with_programs() {
     cli flushall >/dev/null
 }
 
-@test "the README's first screen shows a real wait, and has the commands to install and test" {
-    # The deploy ends when the second run has shown the holder on its terminal. The last sed erases that line, as a terminal does.
-    printf '#!/bin/sh\nuntil grep -qs "waiting.*held by" terminal; do sleep 0.05; done\n' | install /dev/stdin deploy.sh
-    transcript README.md 'vlock' |
-        sed '1a$ await vlock locked deploy
-            s/vlock.*echo my turn/TERM=xterm script -qfc "&" terminal | sed "s,.*\\[K,,"/' | replay
+# pictures.bats checks that the picture is what vlock prints.
+@test "the README's first screen has a picture, and the commands to install and test" {
     head -n 26 "$TESTS/../README.md" >screen
+    has screen '(docs/img/front.svg)'
     has screen '    sh packaging/quickstart.sh'
     has screen '    sh tests/run.sh'
 }
