@@ -9,6 +9,7 @@ load ../lib/clock
 load ../lib/queues
 load ../lib/holders
 load ../lib/recipes
+load ../lib/transcripts
 
 setup_file() {
     export BATS_NO_PARALLELIZE_WITHIN_FILE=1
@@ -178,6 +179,12 @@ others_wait() {
     cron_runs 0 "$line"
     cron_runs 0 "$alert"
     not grep . mail
+}
+
+@test "See why a job has failed: the history shows the end of the log" {
+    with_programs
+    install /dev/stdin bin/backup.sh <<<$'#!/bin/sh\necho "Fatal: wrong password or no key found" >&2; exit 1'
+    transcript docs/cron.md 'See why a job has failed' | replay --no-terminal
 }
 
 @test "Every 15 minutes, on many hosts: if the first host is broken, the others have skipped the job" {
