@@ -66,12 +66,11 @@ if(NOT VLOCK_INSTALL_NAME STREQUAL vlock)
 endif()
 
 # The manual, with all that it links to, in the layout of the source: the links are relative.
-install(FILES README.md CONTRIBUTING.md SECURITY.md DESTINATION "${doc}")
+install(FILES README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md DESTINATION "${doc}")
 install(DIRECTORY docs DESTINATION "${doc}")
 
 # The program contains parts of libraries, whose licences must go with it: copyright has all.
 install(FILES packaging/copyright DESTINATION "${doc}")
-install(FILES CHANGELOG.md DESTINATION "${doc}" COMPONENT plain)
 install(FILES CHANGELOG.md RENAME changelog DESTINATION "${doc}"
     COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES packaging/lintian-overrides RENAME valkey-lock

@@ -38,7 +38,7 @@ has_tls() {
 
 # has_docs PREFIX: checks that the documentation is installed below PREFIX. docs.bats checks its links.
 has_docs() {
-    for file in README.md CONTRIBUTING.md SECURITY.md docs/*.md docs/contributing/* docs/img/*; do
+    for file in README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/*.md docs/contributing/* docs/img/*; do
         cmp "$file" "$1/share/doc/valkey-lock/$file"
     done
 }
