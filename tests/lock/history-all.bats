@@ -130,7 +130,7 @@ finds_since() { finds "$2" --since "$((${EPOCHREALTIME/./} / 1000 - $1))ms"; }
 # bats test_tags=same
 @test "history refuses a bad selection" {
     gives 64 history --since yesterday
-    says "bad value 'yesterday' in --since"
+    says "bad value 'yesterday' in --since" 'how far to look back'
     gives 64 history --match 'a*' "$K"
     says 'does not go with a NAME'
     gives 64 history --match ''

@@ -176,7 +176,7 @@ struct option_row {
     bool may_be_none; /* TYPE_DURATION: the value "none" means no limit */
     enum option_type type;
     uint64_t min, max;
-    const char *example;  /* TYPE_NUMBER: what a refusal says after the range, or NULL */
+    const char *advice;   /* what the refusal of a number or a duration ends with, or NULL */
     const char *argument; /* the value's name in the help text; NULL for TYPE_FLAG */
     const char *choices;  /* the values that shells complete, separated by blanks, or NULL */
     const char *variable; /* the environment variable for it, or NULL */
