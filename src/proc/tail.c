@@ -16,8 +16,8 @@ enum { TAIL_BYTES = 32768 };
 
 /* Static, because the thread may outlast the call. */
 static struct {
-    int64_t mark;
-    int done; /* an eventfd, which the thread writes when it has filled in the rest */
+    int64_t from, end; /* the part of the file that was read */
+    int done;          /* an eventfd, which the thread writes when it has filled in the rest */
     ssize_t length;
     char text[TAIL_BYTES + 1];
 } tail;
@@ -42,32 +42,32 @@ static ssize_t read_stderr(size_t bytes, int64_t at) {
 }
 
 static void *read_in_thread(void *unused) {
-    int64_t end = tail_mark();
-    int64_t from = end < tail.mark ? 0 : tail.mark; /* a rotation may have emptied the log */
-
-    if (end - from > TAIL_BYTES)
-        from = end - TAIL_BYTES;
-    tail.length = end < 0 ? -1 : read_stderr((size_t)(end - from), from);
+    tail.end = tail_mark();
+    tail.from = tail.end > TAIL_BYTES ? tail.end - TAIL_BYTES : 0;
+    tail.length = tail.end < 0 ? -1 : read_stderr((size_t)(tail.end - tail.from), tail.from);
     eventfd_write(tail.done, 1);
     return unused;
 }
 
-char *tail_read(int64_t mark, int64_t deadline_ms) {
+char *tail_read(int64_t mark, int64_t deadline_ms, char **added) {
     struct pollfd done = {.fd = eventfd(0, EFD_CLOEXEC), .events = POLLIN};
     int64_t left_ms = deadline_ms - clock_now_ms();
     char *end = tail.text;
     pthread_t thread;
 
-    tail.mark = mark;
     tail.done = done.fd;
     if (done.fd < 0 || left_ms <= 0 || pthread_create(&thread, NULL, read_in_thread, NULL) != 0 ||
         poll(&done, 1, (int)left_ms) != 1)
         return NULL;
     pthread_join(thread, NULL);
     close(done.fd);
-    for (ssize_t i = 0; i < tail.length; i++)
+    *added = tail.text;
+    for (ssize_t i = 0; i < tail.length; i++) {
         if (tail.text[i])
             *end++ = tail.text[i];
+        if (tail.from + i < mark && mark <= tail.end) /* else a rotation has emptied the log */
+            *added = end;
+    }
     *end = '\0';
     return tail.length < 0 ? NULL : tail.text;
 }

@@ -10,9 +10,9 @@
 /* Returns the size of stderr; -1 if it is no regular file. Call it before the command starts. */
 int64_t tail_mark(void);
 
-/* Returns the last kilobytes that stderr has gained since `mark`, without NUL bytes, in a static
- * buffer that the caller may change. Returns NULL if they cannot be read by `deadline_ms`, as from
- * a disk that hangs. Call it only once. */
-char *tail_read(int64_t mark, int64_t deadline_ms);
+/* Returns the last kilobytes of stderr, without NUL bytes, in a static buffer that the caller may
+ * change. Sets *added to the part that stderr has gained since `mark`. Returns NULL if it cannot be
+ * read by `deadline_ms`, as from a disk that hangs. Call it only once. */
+char *tail_read(int64_t mark, int64_t deadline_ms, char **added);
 
 #endif

@@ -146,6 +146,26 @@ repeat() { printf "%$1s" '' | sed "s/ /$2/g"; }
     kept "$(repeat 20 '*')$(repeat 280 0)"
 }
 
+# bats test_tags=asan,same
+@test "a secret is masked even if a log that was emptied has its old end inside it" {
+    needs_events
+    printf '%011d\n' 0 >log
+    logged 1 ': >log; echo pg://ann:s3cret@db/x is down; false'
+    kept '@db/x is down'
+    printf unfinished >log
+    fails_with 'Fatal: wrong password'
+}
+
+# bats test_tags=same
+@test "the token of an outer run is masked, and quotes end a URL and enclose a password" {
+    needs_events
+    observe "$VLOCK_BIN" run --token outer-secret "$K-outer" -- \
+        "$VLOCK_BIN" run --keep-output "$K" -c 'echo "[outer-secret]" >&2; false'
+    kept '[************]'
+    fails_with '{"url":"http://h:80/","error":"denied","user":"a@b"}'
+    fails_with $'password=\'two words\' password="a b" x password=\'open end\nlast' $'password=*** password=*** x password=***\nlast'
+}
+
 # bats test_tags=same
 @test "the store's own password is masked" {
     start_server valkey

@@ -57,6 +57,16 @@ static void replace_all(char *text, const char *part, const char *with) {
         text = replace(text, strlen(part), with);
 }
 
+/* A value in quotes includes them, and ends with its line at the latest. */
+static size_t value_length(const char *value) {
+    size_t length;
+
+    if (*value != '\'' && *value != '"')
+        return strcspn(value, "&" SPACES);
+    length = 1 + strcspn(value + 1, (char[]){*value, '\n', '\0'});
+    return length + (value[length] == *value);
+}
+
 /* Takes all up to the last '@' of a word for the login, because people do not encode passwords. A
  * login without a ':' may be a password, too. */
 static void mask_url_passwords(char *text) {
@@ -64,7 +74,7 @@ static void mask_url_passwords(char *text) {
         char *end, *colon;
 
         at += strlen("://");
-        end = memrchr(at, '@', strcspn(at, SPACES));
+        end = memrchr(at, '@', strcspn(at, "\"" SPACES));
         colon = end ? memchr(at, ':', (size_t)(end - at)) : NULL;
         if (colon)
             at = colon + 1;
@@ -73,15 +83,19 @@ static void mask_url_passwords(char *text) {
     }
     for (char *at = text; (at = strcasestr(at, "password="));) {
         at += strlen("password=");
-        at = replace(at, strcspn(at, "&" SPACES), MASK);
+        at = replace(at, value_length(at), MASK);
     }
 }
 
-static void mask_secrets(char *text, const struct run *run) {
+static void remove_messages_and_secrets(char *text, const struct run *run) {
     const struct connect_options *logins[] = {&run->ctx.connect, run->ctx.connect.sentinel};
 
+    for (unsigned i = 0; i < OWN_LINES; i++)
+        replace_all(text, own_lines[i], "");
     text_hide_tokens(text);
     text_redact(text, run->acq.lock->token); /* --token may have any form */
+    for (const struct inherited *outer = inherited_all()->first; outer; outer = outer->next)
+        text_redact(text, outer->lock.token);
     for (size_t i = 0; i < sizeof logins / sizeof *logins && logins[i]; i++) {
         replace_all(text, logins[i]->password, MASK);
         replace_all(text, login_earlier_password(logins[i]), MASK);
@@ -89,23 +103,35 @@ static void mask_secrets(char *text, const struct run *run) {
     mask_url_passwords(text); /* last, because it may mask only a part of another secret */
 }
 
+/* Returns what is to be kept of `added`, which is the end of `text`. If the log was emptied and has
+ * grown again, `added` may begin inside a secret, which only shows in all of `text`. So this masks
+ * both, and keeps the end that they have in common. */
+static const char *select_output(char *text, const char *added, const struct run *run) {
+    char *copy = strdup(added), *from, *end;
+
+    if (!copy)
+        return NULL;
+    remove_messages_and_secrets(text, run);
+    remove_messages_and_secrets(copy, run);
+    from = end = strchr(text, '\0');
+    for (size_t i = strlen(copy); i && from > text && from[-1] == copy[i - 1]; i--)
+        from--;
+    free(copy);
+    while (end > from && strchr(SPACES, end[-1]))
+        *--end = '\0';
+    return *from ? from : NULL;
+}
+
 const char *run_read_output(const struct run *run) {
     int64_t now_ms = clock_now_ms(), left_ms;
-    char *text, *end;
+    char *text, *added;
 
     if (run->output_mark < 0)
         return NULL;
     /* Nobody renews the lease now, so leave most of it for the release. */
     left_ms = lock_ends_ms(set_first_lock_to_expire(&run->acq.set)) - now_ms;
-    text = tail_read(run->output_mark, now_ms + clock_earlier(left_ms / 4, READ_MS));
-    if (!text) {
+    text = tail_read(run->output_mark, now_ms + clock_earlier(left_ms / 4, READ_MS), &added);
+    if (!text)
         message_event(&run->ctx.messages, "no output is kept, because stderr could not be read");
-        return NULL;
-    }
-    for (unsigned i = 0; i < OWN_LINES; i++)
-        replace_all(text, own_lines[i], "");
-    mask_secrets(text, run);
-    for (end = strchr(text, '\0'); end > text && strchr(SPACES, end[-1]);)
-        *--end = '\0';
-    return *text ? text : NULL;
+    return text ? select_output(text, added, run) : NULL;
 }
