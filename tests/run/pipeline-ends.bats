@@ -327,6 +327,7 @@ C
 }
 
 @test "a trap can print its first line into a tee that has died" {
+    ldd "$VLOCK_BIN" | grep -q libc || skip 'slow.so cannot stretch the 10 ms of a static program'
     echo 'trap "flock tee.lock true; echo rolling back; : >rolled-back; exit 1" TERM
         while flock -n tee.lock true; do sleep 0.01; done
         sleep 1000 & : >began; wait' >job
@@ -342,7 +343,7 @@ C
     cat >wrapper.py <<'P'
 import os, pathlib, subprocess, sys, time
 os.setpgid(0, 0)
-run = subprocess.Popen(sys.argv[1:])
+run = subprocess.Popen(sys.argv[1:], close_fds=False)
 while not os.path.exists("cancel"):
     time.sleep(0.01)
 stat = pathlib.Path("/proc", pathlib.Path("job.pid").read_text().strip(), "stat")
