@@ -3,19 +3,17 @@
 #include "proc/tail.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <pthread.h>
 #include <sys/eventfd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/clock.h"
-
 /* Far more than is kept, so that the caller finds the beginning of a secret that it must mask. */
 enum { TAIL_BYTES = 32768 };
 
-/* Static, because the thread may outlast the call. */
+/* Static, because the thread may never end. */
 static struct {
+    pthread_t thread;
     int64_t from, end; /* the part of the file that was read */
     int done;          /* an eventfd, which the thread writes when it has filled in the rest */
     ssize_t length;
@@ -49,18 +47,18 @@ static void *read_in_thread(void *unused) {
     return unused;
 }
 
-char *tail_read(int64_t mark, int64_t deadline_ms, char **added) {
-    struct pollfd done = {.fd = eventfd(0, EFD_CLOEXEC), .events = POLLIN};
-    int64_t left_ms = deadline_ms - clock_now_ms();
-    char *end = tail.text;
-    pthread_t thread;
+int tail_begin_reading(void) {
+    tail.done = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (tail.done < 0 || pthread_create(&tail.thread, NULL, read_in_thread, NULL) != 0)
+        return -1;
+    return tail.done;
+}
 
-    tail.done = done.fd;
-    if (done.fd < 0 || left_ms <= 0 || pthread_create(&thread, NULL, read_in_thread, NULL) != 0 ||
-        poll(&done, 1, (int)left_ms) != 1)
-        return NULL;
-    pthread_join(thread, NULL);
-    close(done.fd);
+char *tail_text(int64_t mark, char **added) {
+    char *end = tail.text;
+
+    pthread_join(tail.thread, NULL);
+    close(tail.done);
     *added = tail.text;
     for (ssize_t i = 0; i < tail.length; i++) {
         if (tail.text[i])

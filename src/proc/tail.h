@@ -10,9 +10,13 @@
 /* Returns the size of stderr; -1 if it is no regular file. Call it before the command starts. */
 int64_t tail_mark(void);
 
-/* Returns the last kilobytes of stderr, without NUL bytes, in a static buffer that the caller may
- * change. Sets *added to the part that stderr has gained since `mark`. Returns NULL if it cannot be
- * read by `deadline_ms`, as from a disk that hangs. Call it only once. */
-char *tail_read(int64_t mark, int64_t deadline_ms, char **added);
+/* Begins to read the last kilobytes of stderr. Returns a descriptor that becomes readable when that
+ * is done, which may be never if the disk hangs; or -1. Call it only once. */
+int tail_begin_reading(void);
+
+/* Once that descriptor is readable: returns the text, without NUL bytes, in a static buffer that
+ * the caller may change. Sets *added to the part that stderr has gained since `mark`. Returns NULL
+ * if the file could not be read. */
+char *tail_text(int64_t mark, char **added);
 
 #endif

@@ -87,19 +87,21 @@ static void mask_url_passwords(char *text) {
     }
 }
 
-static void remove_messages_and_secrets(char *text, const struct run *run) {
-    const struct connect_options *logins[] = {&run->ctx.connect, run->ctx.connect.sentinel};
+static void mask_login(char *text, const struct connect_options *connect) {
+    replace_all(text, connect->password, MASK);
+    replace_all(text, login_earlier_password(connect), MASK);
+}
 
+static void remove_messages_and_secrets(char *text, const struct run *run) {
     for (unsigned i = 0; i < OWN_LINES; i++)
         replace_all(text, own_lines[i], "");
     text_hide_tokens(text);
     text_redact(text, run->acq.lock->token); /* --token may have any form */
     for (const struct inherited *outer = inherited_all()->first; outer; outer = outer->next)
         text_redact(text, outer->lock.token);
-    for (size_t i = 0; i < sizeof logins / sizeof *logins && logins[i]; i++) {
-        replace_all(text, logins[i]->password, MASK);
-        replace_all(text, login_earlier_password(logins[i]), MASK);
-    }
+    mask_login(text, &run->ctx.connect);
+    if (run->ctx.connect.sentinel)
+        mask_login(text, run->ctx.connect.sentinel);
     mask_url_passwords(text); /* last, because it may mask only a part of another secret */
 }
 
@@ -122,15 +124,19 @@ static const char *select_output(char *text, const char *added, const struct run
     return *from ? from : NULL;
 }
 
-const char *run_read_output(const struct run *run) {
+const char *run_read_output(struct run *run) {
     int64_t now_ms = clock_now_ms(), left_ms;
-    char *text, *added;
+    struct pollfd done = {.events = POLLIN};
+    char *text = NULL, *added;
 
     if (run->output_mark < 0)
         return NULL;
     /* Nobody renews the lease now, so leave most of it for the release. */
     left_ms = lock_ends_ms(set_first_lock_to_expire(&run->acq.set)) - now_ms;
-    text = tail_read(run->output_mark, now_ms + clock_earlier(left_ms / 4, READ_MS), &added);
+    done.fd = tail_begin_reading();
+    if (done.fd >= 0 && loop_wait(&run->ctx.loop, &done, 1,
+                                  now_ms + clock_earlier(left_ms / 4, READ_MS)) == WAKE_READY)
+        text = tail_text(run->output_mark, &added);
     if (!text)
         message_event(&run->ctx.messages, "no output is kept, because stderr could not be read");
     return text ? select_output(text, added, run) : NULL;
