@@ -27,9 +27,11 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
     if (!set_has_state(set, MEMBER_HELD) && !set_has_state(set, MEMBER_STOPPED) &&
         !set_has_state(set, MEMBER_RELEASING))
         return outcome;
-    if (!(set_next_lock_to_acquire(set) &&
-          set_omit_result_of_unstarted_run(set, &acq->plan.job.result)) &&
-        acq->plan.program) {
+    if (set_next_lock_to_acquire(set) && acq->plan.terms.tries) {
+        last_result_set_no_run(&acq->plan.job.result); /* a wait that ends uses up no try */
+    } else if (!(set_next_lock_to_acquire(set) &&
+                 set_omit_result_of_unstarted_run(set, &acq->plan.job.result)) &&
+               acq->plan.program) {
         int status = outcome == STOPPED ? interrupt_status(&acq->interrupt, acq->plan.loop)
                      : outcome == HELD  ? EXIT_BUSY
                                         : (int)why->status;

@@ -171,6 +171,15 @@ dies() {
     starts_are 3
 }
 
+@test "a run that gets TERM while it waits for its other lock uses up no try" {
+    needs_history
+    take -t 10m "$K.z"
+    AT=$K.z line_up A --tries 1 --once 1d -l "$K.z" "$K"
+    kill -TERM "${WAITER[A]}"
+    goes 143 A
+    gives 3 run --tries 1 --once 1d "$K" -c "$FAILS"
+}
+
 @test "vlock script takes --tries" {
     needs_history
     printf '%s\n' 'eval "$("$VLOCK_BIN" script --tries 1 --once 1d "$1") exit 1"' "$FAILS" >job
