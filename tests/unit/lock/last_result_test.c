@@ -23,9 +23,7 @@ int main(void) {
         const char *no_result;
     } rows[] = {{.has_run = true, .no_result = ""},
                 {.stale = true, .no_result = "from the last holder: it " NO_RUN},
-                {.stale = true,
-                 .died = true,
-                 .no_result = "from the last holder: it has died"},
+                {.stale = true, .died = true, .no_result = "from the last holder: it has died"},
                 {.has_run = true,
                  .stale = true,
                  .has_no_death = true,
