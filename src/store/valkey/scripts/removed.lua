@@ -1,5 +1,5 @@
--- Lets a waiter find out that `vlock queue` has removed it. Each request of a waiter needs this, and
--- few need the rest of steering.lua.
+-- Lets a waiter find out that `vlock queue` has removed it. Each request of a waiter needs this,
+-- and few need the rest of steering.lua.
 --
 -- Reads: the field `removed` (steering.lua).
 
