@@ -50,7 +50,7 @@ is_current() {
 
 # bats test_tags=same
 @test "vlock refuses each pair of options that the reference lists as a conflict" {
-    declare -A values=([--on-lost]=warn [--once]=day [--any]=a,b [--token-env]=K [--promote]=a:1 [--remove]=a:1)
+    declare -A values=([--on-lost]=warn [--once]=day [--any]='a,b' [--token-env]=K [--promote]=a:1 [--remove]=a:1)
     with_value() {
         if grep -qE -e "\| \`(-., )?$1 [^ ]" "$TESTS/../docs/reference.md"; then echo "$1=${values[$1]-2}"; else echo "$1"; fi
     }
