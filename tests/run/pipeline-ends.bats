@@ -219,23 +219,24 @@ P
     has_rolled_back
 }
 
-@test "vlock stop commits no half of an import through a socket pair that is nobody's stdin" {
+@test "a clean-up's first message to a worker that has died fails, if no program has a socket as its stdin" {
     need_copies_of_sockets
     cat >join.py <<'P'
-import multiprocessing, os, time
+import multiprocessing, os, signal, time
 near, far = multiprocessing.Pipe()
-if os.fork():
-    far.close(), near.send("row"), time.sleep(1000)
-near.close(), far.recv(), open("began", "w")
+if not os.fork():
+    near.close(), time.sleep(1000)
+far.close(), signal.signal(signal.SIGTERM, signal.SIG_IGN), open("began", "w")
+os.wait()
 try:
-    far.recv()
-except EOFError:
-    open("committed", "w")
+    near.send("row")
+except BrokenPipeError:
+    open("rolled-back", "w")
 P
-    importing "exec $PYTHON join.py" -t 1h
+    SLOWER=60 importing "exec $PYTHON join.py" -t 1h --kill-after 10s
     gives 0 stop --yes "$K"
     ends 79 "$MAIN"
-    [ ! -e committed ]
+    has_rolled_back
 }
 
 # The helper's 200 ms last longer than the grace here.

@@ -124,7 +124,7 @@ static bool has_several_processes(const struct tree *tree) {
     return living > 1;
 }
 
-/* An earlier helper stays: only it may have the socket or FIFO of a dead writer. */
+/* This ends no earlier helper, which may have the socket or FIFO of a dead writer. */
 struct pipe_helper tree_start_pipe_helper(struct tree *tree, int64_t deadline_ms) {
     struct tree_pipe_helpers *helpers = &tree->pipe_helpers;
     int64_t now_ms = clock_now_ms(), quarter_ms = (deadline_ms - now_ms) / 4, left_ms;

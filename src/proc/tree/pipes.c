@@ -161,6 +161,23 @@ struct socket_search {
     int pidfd; /* of the process that is being searched */
 };
 
+/* Returns true if a listed process has a socket as its stdin, and not from us. Other jobs use
+ * their socket pairs for messages, and a copy would swallow a message to a peer that has died. */
+static bool is_any_socket_read(const struct tree *tree, int64_t deadline_ms) {
+    bool is_read = false;
+
+    for (unsigned i = 0; i < tree->count && !is_read && clock_now_ms() < deadline_ms; i++) {
+        int dir = open_member(tree, i);
+
+        if (dir < 0)
+            continue;
+        is_read = link_begins(dir, "fd/0", "socket:") &&
+                  tree_read_input(tree->members[i].pid, dir) != INPUT_OURS;
+        close(dir);
+    }
+    return is_read;
+}
+
 /* Neither end of a socketpair(2) has a name. */
 static bool is_socket_pair(int fd) {
     struct sockaddr own = {0}, peer;
@@ -198,7 +215,7 @@ unsigned pipes_copy_sockets(const struct tree *tree, struct known_files *known, 
                             int copies[PIPES_MAX_SOCKETS]) {
     struct socket_search search = {.copies = copies, .known = known, .deadline_ms = deadline_ms};
 
-    if (prctl(PR_GET_SECCOMP) > 0)
+    if (!is_any_socket_read(tree, deadline_ms) || prctl(PR_GET_SECCOMP) > 0)
         return 0;
     for (unsigned i = 0; i < tree->count && may_copy_more(&search); i++) {
         int dir = open_member(tree, i);

@@ -40,7 +40,7 @@ void pipes_list_own(const struct tree *tree, struct known_files *known);
  */
 void pipes_open(const struct tree *tree, struct known_files *known, struct pipe_ends *ends);
 
-/* Copies the ends of socket pairs, which Node.js, Python and ksh93 use as pipes, until
+/* Copies the ends of socket pairs, which Node.js and ksh93 use as pipes, until
  * `deadline_ms`. Returns how many. Under Yama, only an ancestor of the processes may do that. */
 unsigned pipes_copy_sockets(const struct tree *tree, struct known_files *known, int64_t deadline_ms,
                             int copies[PIPES_MAX_SOCKETS]);
