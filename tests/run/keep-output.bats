@@ -157,12 +157,12 @@ repeat() { printf "%$1s" '' | sed "s/ /$2/g"; }
 }
 
 # bats test_tags=same
-@test "the token of an outer run is masked, and quotes end a URL and enclose a password" {
+@test "the token of an outer run is masked, and so is a password with quotes" {
     needs_events
     observe "$VLOCK_BIN" run --token outer-secret "$K-outer" -- \
         "$VLOCK_BIN" run --keep-output "$K" -c 'echo "[outer-secret]" >&2; false'
     kept '[************]'
-    fails_with '{"url":"http://h:80/","error":"denied","user":"a@b"}'
+    fails_with 'x://user:pa"ss@host/' 'x://user:***@host/'
     fails_with $'password=\'two words\' password="a b" x password=\'open end\nlast' $'password=*** password=*** x password=***\nlast'
 }
 

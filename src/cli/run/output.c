@@ -74,7 +74,7 @@ static void mask_url_passwords(char *text) {
         char *end, *colon;
 
         at += strlen("://");
-        end = memrchr(at, '@', strcspn(at, "\"" SPACES));
+        end = memrchr(at, '@', strcspn(at, SPACES));
         colon = end ? memchr(at, ':', (size_t)(end - at)) : NULL;
         if (colon)
             at = colon + 1;
