@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """configs.py OLD NEW SEED COUNT: writes random configuration files to ./conf. If the vlock OLD accepts one, the vlock
 NEW must accept it too, with the same settings. `vlock config` hides a password, so that is read from the login."""
+import json
 import os
 import random
 import socket
@@ -21,7 +22,15 @@ def random_value(rng, key):
 
 def show_settings(vlock):
     done = subprocess.run([vlock, "--config", "conf", "config", "--json"], capture_output=True, env={})
-    return done.returncode, done.stdout, done.stderr
+    return done.returncode, json.loads(done.stdout or "{}"), done.stderr
+
+
+def without_new_settings(shown, before):
+    """A release may add a setting. It must have its default, because the file does not name it."""
+    settings = shown[1].get("settings", {})
+    for key in set(settings) - set(before[1]["settings"]):
+        assert not settings.pop(key)["set"], key
+    return shown
 
 
 def sent_password(vlock):
@@ -59,7 +68,7 @@ def main():
         if before[0] != 0:
             continue
         accepted += 1
-        assert show_settings(new) == before, repr(text)
+        assert without_new_settings(show_settings(new), before) == before, repr(text)
         if key == "password" and not is_unused:
             assert sent_password(old) == sent_password(new), repr(text)
     assert accepted > int(count) / 4, f"only {accepted} files were accepted"
