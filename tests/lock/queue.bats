@@ -440,28 +440,6 @@ clear_on_terminal() {
     leave H
 }
 
-# bats test_tags=all
-@test "a waiter of 4.0.0, which would come back and run, is neither promoted nor removed" {
-    steers
-    use_release 017d2554
-    enter H "$K"
-    line_up A "$K"
-    PROGRAM=$OLD line_up B "$K"
-    line_up C "$K"
-    for action in --promote --remove; do
-        gives 76 queue $action "$(name_of B)" "$K"
-        says 'an older vlock'
-    done
-    queue_is A B C
-    gives 76 queue --clear --yes "$K"
-    says 'removed 2 of 3 waiters'
-    was_removed A
-    was_removed C
-    queue_is B
-    leave H
-    pass_through B
-}
-
 @test "the last release hands the lock to a promoted waiter, and never to a removed one" {
     steers
     use_release "$LAST"

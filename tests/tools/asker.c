@@ -208,8 +208,8 @@ static void send_and_print_answer(struct client *client, struct loop *loop) {
            answer.grant.stopping, answer.loss_reason == LOSS_REASON_STOPPED);
     printf(",\"preempted\":%d,\"since_ms\":%" PRId64 ",\"once_left_ms\":%" PRId64,
            answer.grant.preempted, answer.grant.since_ms, answer.declined.once_left_ms);
-    printf(",\"whose\":\"%s\",\"steered\":[%u,%u,%d]", answer.whose, answer.steered.count,
-           answer.steered.too_old, answer.steered.is_shared);
+    printf(",\"whose\":\"%s\",\"steered\":[%u,%d]", answer.whose, answer.steered.count,
+           answer.steered.is_shared);
     print_serial("serial", answer.declined.has_serial, answer.declined.serial);
     if (client->request.job.past) {
         tries_count(&tries, &client->request.job, clock_now_ms(), clock_wall_ms());

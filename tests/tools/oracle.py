@@ -882,7 +882,7 @@ class Episode:
         # Only a server can get a request twice.
         for _ in range(2 if self.rand.random() < 0.3 and self.store.server else 1):
             answer = self.store.ask(OPERATOR_CONNECTION, "steer", **fields)
-            expect(f"{action} of {waiter}", (answer["outcome"], answer["steered"]), ("DONE", [count, 0, is_shared]))
+            expect(f"{action} of {waiter}", (answer["outcome"], answer["steered"]), ("DONE", [count, is_shared]))
         if count:
             self.coverage[f"{action}: done"] += 1
             self.history.events.add(action, 0, self.operator.name)

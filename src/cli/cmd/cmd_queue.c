@@ -20,7 +20,6 @@
 #include "lock/token.h"
 
 #define RISK       "each of them gives up without running its command"
-#define TOO_OLD    "an older vlock, which cannot be promoted or removed"
 #define OTHER_LOCK "A job with -l may wait for another lock, which 'vlock list' shows"
 
 struct queue_command {
@@ -189,16 +188,9 @@ static enum outcome make_operator_token(const struct queue_command *q,
     return token_make(token, getpid(), note_sanitize(note, text), why);
 }
 
-static enum outcome report_clear(const struct queue_command *q, const struct steered *done,
-                                 struct error *why) {
-    if (done->too_old)
-        return error_set(why, FAILED, EXIT_PROTOCOL,
-                         "removed %u of %u waiters: the rest run " TOO_OLD
-                         ": end their processes, which 'vlock queue' shows",
-                         done->count, done->count + done->too_old);
-    if (done->count)
-        message_note(&q->ctx.messages, "removed %u waiter%s", done->count,
-                     done->count == 1 ? "" : "s");
+static enum outcome report_clear(const struct queue_command *q, unsigned count) {
+    if (count)
+        message_note(&q->ctx.messages, "removed %u waiter%s", count, count == 1 ? "" : "s");
     else if (q->listed && store_is_waiting_pause(q->details->waiters->token))
         message_note(&q->ctx.messages,
                      "only a pause is waiting: to remove that, use --remove. " OTHER_LOCK);
@@ -231,10 +223,6 @@ static enum outcome report_one_waiter(struct queue_command *q, const struct stee
                          "%s was not promoted, because the lock is used with --shared or --slots, "
                          "where that could deadlock: use --remove for the waiters ahead of it",
                          q->waiter);
-    if (done->too_old)
-        return error_set(why, FAILED, EXIT_PROTOCOL, "%s runs " TOO_OLD ": %s", q->waiter,
-                         q->steer.action == STEER_REMOVE ? "end its process"
-                                                         : "use --remove for those ahead of it");
     if (!done->count)
         return read_queue(q, why) == DONE ? explain_missing_waiter(q, why) : FAILED;
     if (passed)
@@ -260,7 +248,7 @@ static enum outcome steer_queue(struct queue_command *q, struct error *why) {
     if (is_pattern_or_list(q->ctx.name) && report_lock_is_unknown(&q->answer, &q->details->history))
         return refuse_pattern_or_list(q->ctx.name, false, why);
     if (!q->waiter && !count)
-        return report_clear(q, &(struct steered){0}, why);
+        return report_clear(q, 0);
     outcome = q->waiter ? choose_waiter(q, why) : confirm_clear(q, count, why);
     if (outcome != DONE)
         return outcome;
@@ -269,8 +257,7 @@ static enum outcome steer_queue(struct queue_command *q, struct error *why) {
     outcome = context_request(&q->ctx, &request, &now, why);
     if (outcome != DONE)
         return outcome;
-    return (q->waiter ? report_one_waiter(q, &now.steered, why)
-                      : report_clear(q, &now.steered, why));
+    return q->waiter ? report_one_waiter(q, &now.steered, why) : report_clear(q, now.steered.count);
 }
 
 static enum outcome run_queue(struct queue_command *q, struct error *why) {

@@ -18,7 +18,7 @@ static bool is_chosen(const struct steer *steer, const struct queue_entry *entry
            (!steer->arrived_ms || entry->ticket / 1000 <= steer->arrived_ms);
 }
 
-/* Writes the link of each chosen waiter that will obey it. Returns false with errno. */
+/* Writes the link of each chosen waiter. Returns false with errno. */
 static bool mark_chosen_waiters(struct local_txn *txn) {
     const struct directory *dir = &txn->store->dir;
     char by[TOKEN_MAX_BYTES + 1];
@@ -28,12 +28,9 @@ static bool mark_chosen_waiters(struct local_txn *txn) {
     for (uint64_t at = txn->record.queue.first; at < txn->record.queue.next; at++) {
         if (!read_waiter(txn, at, &entry) || !is_chosen(txn->request->steer, &entry))
             continue;
-        if (!doorbell_is_steerable(dir, entry.bell))
-            txn->steered.too_old++;
-        else if (removal_write(dir, entry.bell, entry.id, by))
-            txn->steered.count++;
-        else
+        if (!removal_write(dir, entry.bell, entry.id, by))
             return false;
+        txn->steered.count++;
     }
     return true;
 }
@@ -86,10 +83,6 @@ static enum outcome promote_waiter(struct local_txn *txn) {
     }
     if (chosen == none || txn->steered.is_shared)
         return DONE;
-    if (!doorbell_is_steerable(&txn->store->dir, promoted.bell)) {
-        txn->steered.too_old = 1;
-        return DONE;
-    }
     if (!queue_move_ahead(txn->file->fd, queue, chosen, passed))
         return local_write_error(txn);
     local_queue_wake(txn, &promoted); /* it learns its ticket, and when the lease ends */

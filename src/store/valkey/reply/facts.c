@@ -360,16 +360,14 @@ static bool read_failure_pause(const char *text, struct answer *out, struct repl
     return true;
 }
 
-/* Parses 'COUNT TOO_OLD IS_SHARED'. */
+/* Parses 'COUNT IS_SHARED'. */
 static bool read_steered(const char *text, struct steered *out) {
-    enum { COUNT, TOO_OLD, IS_SHARED, NUMBERS };
+    enum { COUNT, IS_SHARED, NUMBERS };
     long long number[NUMBERS];
 
-    if (!read_numbers(text, NUMBERS, number) || number[COUNT] < 0 || number[TOO_OLD] < 0)
+    if (!read_numbers(text, NUMBERS, number) || number[COUNT] < 0)
         return false;
-    *out = (struct steered){.count = (unsigned)number[COUNT],
-                            .too_old = (unsigned)number[TOO_OLD],
-                            .is_shared = number[IS_SHARED] == 1};
+    *out = (struct steered){.count = (unsigned)number[COUNT], .is_shared = number[IS_SHARED] == 1};
     return true;
 }
 

@@ -7,11 +7,11 @@
 -- Terms: steer=WORD   promote, remove or clear
 --        waiters=IDS  for promote and remove: the request ids, without separators
 --        arrived=MS   for clear: spare the waiters that have arrived after this time
--- Adds the fact `steered`: 'COUNT TOO_OLD IS_SHARED'. The mark of the request keeps that for a
--- copy, which must not find the waiter gone, or remove the waiters that have arrived since.
+-- Adds the fact `steered`: 'COUNT IS_SHARED'. The mark of the request keeps that for a copy,
+-- which must not find the waiter gone, or remove the waiters that have arrived since.
 local lock = lock_of(read_record(open_keys()))
 local keys, terms, queue, steering = lock.keys, lock.terms, queue_of(lock), steering_of(lock)
-local count, too_old, is_shared = 0, 0, 0
+local count, is_shared = 0, 0
 
 -- Returns the waiters in order, also those that seem dead: they may be about to reconnect.
 local function read_queue()
@@ -27,8 +27,6 @@ end
 
 local function is_pause(it) return string.find(it.token, '^vl1:.*:vlock%%20pause$') end
 
-local function is_steerable(it) return string.find(it.raw_entry, '^%a %d+ %d+ %S+ 0%d') end
-
 local function is_chosen(it)
   if terms.steer ~= 'clear' then return string.find(terms.waiters, it.id, 1, true) end
   return not is_pause(it) and it.ticket < ((tonumber(terms.arrived) or math.huge) + 1) * 1000
@@ -41,11 +39,9 @@ end
 local function remove(all)
   local removed, ids = {}, {}
   for _, it in ipairs(all) do
-    local lives = is_chosen(it) and (queue.lives(it) and 1 or 0)
-    if lives and is_steerable(it) then
-      removed[#removed + 1], ids[#ids + 1], count = it, it.id, count + lives
-    elseif lives then
-      too_old = too_old + lives
+    if is_chosen(it) then
+      removed[#removed + 1], ids[#ids + 1] = it, it.id
+      if queue.lives(it) then count = count + 1 end
     end
   end
   if not ids[1] then return end
@@ -69,10 +65,6 @@ local function promote(all)
   end
   if lock.is_marked(GROUP) then is_shared = 1 end
   if not chosen or is_shared == 1 then return end
-  if not is_steerable(chosen) then
-    too_old = 1
-    return
-  end
   count = 1
   local before = steering.front(all[1].ticket) - passed - 1
   for at = 1, passed do
@@ -87,7 +79,7 @@ local result = call('GET', keys.mark)
 if not result then
   if terms.steer == 'promote' then promote(read_queue()) else remove(read_queue()) end
   if count > 0 then events_of(lock).note_deed() end
-  result = string.format('%d %d %d', count, too_old, is_shared)
+  result = string.format('%d %d', count, is_shared)
 end
 -- Also for a copy, so that WAIT has a write to wait for.
 try('SET', keys.mark, result, 'PX', MARK_MS)
