@@ -213,6 +213,29 @@ vlock release operand chosen # refused
 SCRIPT
 }
 
+timeline_script() {
+    cat <<'SCRIPT'
+vlock run shop-a -- sh -c 'exit 3'
+vlock history --json
+vlock history --failed --since 3d --match 'shop-*' --json
+vlock acquire -t 1h --token-file shop.token shop-b && vlock run --token-file shop.token shop-b -- sh -c 'exit 2'
+vlock release --token-file shop.token shop-b && vlock history --failed --json shop-b
+SCRIPT
+}
+
+queue_script() {
+    cat <<'SCRIPT'
+vlock acquire -t 1h --token-file line.token line
+"$V" run line -- true >/dev/null & until vlock queue --json line | grep -q '"pid"'; do sleep 0.05; done
+vlock queue --json line
+vlock queue --promote "$(vlock queue --json line | jq -r '.waiters[0] | "\(.host):\(.pid)"')" line
+vlock queue --remove nowhere:1 line
+vlock queue --clear line # refused
+vlock queue --clear --yes line
+vlock release --token-file line.token line
+SCRIPT
+}
+
 script() {
     plain_script
     later_script
@@ -225,6 +248,8 @@ script() {
     bare_token_script
     options_after_name_script
     token_operand_script
+    timeline_script
+    queue_script
 }
 
 # A line that both versions refuse compares nothing else, so it must end with `# refused`.
