@@ -47,6 +47,45 @@ start_replica() {
     gives 0 run -w 10m "$K" -- true
 }
 
+# --- 4.2.0 -----------------------------------------------------------------------------------
+
+# change N: prints that item of the list of changed results.
+change() { entry 4.2.0 | sed -n '/^### Changed/,/^### /p' | grep '^- ' | sed -n "$1p"; }
+
+@test "4.2.0: a second script line after an unlock exits with 79, and the advised run takes the lock again" {
+    with_programs
+    line="eval \"\$(vlock script $K) exit 1\""
+    unlock='printenv VLOCK_TOKEN | vlock release --token-file - "$K"'
+    printf '%s\n' "$line" "$unlock" "$line" 'echo went on' >script
+    observe sh script
+    [ "$status/$output" = 79/ ]
+    advised=$(change 1 | code '^vlock run')
+    printf '%s\n' "$line" "$unlock" "${advised/CMD/vlock owned $K} && echo went on" >script
+    observe sh script
+    [ "$status/$output/$stderr" = '0/went on/' ]
+}
+
+@test "4.2.0: a replaced run is no failure, and the advised command shows it with the advised word" {
+    with_programs
+    for label in old new; do enter $label --preempt "$K"; done
+    goes 79 old
+    leave new
+    gives 0 history --failed "$K"
+    prints ''
+    observe sh -c "$(change 2 | code '^vlock history') $K"
+    [[ $output == *" $(change 2 | code '^[a-z]+$') "* ]]
+}
+
+@test "4.2.0: history refuses a pattern as the name, and the advised option finds its locks" {
+    with_programs
+    gives 1 run shop-a -- false
+    refused=$(change 3 | code '^vlock history')
+    observe sh -c "$refused"
+    [ "$status" = 64 ]
+    observe sh -c "vlock history $(change 3 | code '^--')"
+    [[ $status/$output == 0/*shop-a* ]]
+}
+
 # --- 4.1.0 -----------------------------------------------------------------------------------
 
 # only_step: prints the text at the top of the entry, which has its one upgrade step.
