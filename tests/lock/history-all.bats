@@ -73,7 +73,7 @@ finds() {
     finds '' --match 'shop-*' --failed
 }
 
-@test "a pattern or a list in place of NAME is refused, unless a lock has that name" {
+@test "a pattern in place of NAME is refused unless a lock has that name, and a comma is only part of a name" {
     own_prefix
     gives 1 run --note x shop-a -- false
     for selection in --failed --since=3d --json; do
@@ -81,8 +81,8 @@ finds() {
         says 'NAME is not a pattern' "--match 'PATTERN'"
     done
     finds shop-a:x --failed --match 'shop-*'
-    gives 64 history --failed shop-a,shop-b
-    says 'NAME is not a list: use one command for each name'
+    gives 0 history --failed shop-a,shop-b
+    says 'has never seen this lock'
     for name in 'shop-*' shop-a,shop-b; do
         gives 1 run --note y "$name" -- false
         finds "$name:y" --failed "$name"

@@ -107,8 +107,8 @@ static enum outcome show_one_lock(struct history_command *h, struct error *why) 
         return error_set(why, FAILED, EXIT_UNREACHABLE,
                          "the history cannot be read while the lock's slot is moving: retry soon");
     is_unknown = report_lock_is_unknown(&answer, &history) && !events.count;
-    if (is_unknown && is_pattern_or_list(ctx->name)) /* --match takes a pattern, but no list */
-        return refuse_pattern_or_list(ctx->name, strchr(ctx->name, '*') != NULL, why);
+    if (is_unknown && strchr(ctx->name, '*'))
+        return refuse_pattern_or_list(ctx->name, true, why);
     if (!add_lock(h, ctx->name, &answer, &history, &events))
         return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     if (is_unknown)
