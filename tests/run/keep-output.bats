@@ -147,6 +147,21 @@ repeat() { printf "%$1s" '' | sed "s/ /$2/g"; }
 }
 
 # bats test_tags=asan,same
+@test "a secret is masked even if its word has a further @" {
+    needs_events
+    while read -r printed masked; do
+        : >log
+        fails_with "$printed" "$masked"
+    done <<'ROWS'
+git+https://s3cret@git/r.git@main git+https://***@git/r.git@main
+https://s3cret@npm:4873/@scope/x https://***@npm:***@scope/x
+["https://s3cret@a/x","https://u:s3cret@b/y"] ["https://***@a/x","https:***@b/y"]
+pg://db:5432/x?password=p@s3cret pg://db:5432/x?password=***
+smtp://ann@example.com:s3cret@mail smtp://***@example.com:***@mail
+ROWS
+}
+
+# bats test_tags=asan,same
 @test "a secret is masked even if a log that was emptied has its old end inside it" {
     needs_events
     printf '%011d\n' 0 >log

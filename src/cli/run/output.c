@@ -67,23 +67,25 @@ static size_t value_length(const char *value) {
     return length + (value[length] == *value);
 }
 
-/* Takes all up to the last '@' of a word for the login, because people do not encode passwords. A
- * login without a ':' may be a password, too. */
+/* A login without a ':' may be a password, too. A password after a ':' reaches up to the last '@'
+ * of the word, because people do not encode passwords. That may cover the word `password=`, so
+ * those values are masked first. */
 static void mask_url_passwords(char *text) {
+    for (char *at = text; (at = strcasestr(at, "password="));) {
+        at += strlen("password=");
+        at = replace(at, value_length(at), MASK);
+    }
     for (char *at = text; (at = strstr(at, "://"));) {
         char *end, *colon;
 
         at += strlen("://");
+        end = memrchr(at, '@', strcspn(at, ":/" SPACES));
+        if (end)
+            at = replace(at, (size_t)(end - at), MASK);
         end = memrchr(at, '@', strcspn(at, SPACES));
         colon = end ? memchr(at, ':', (size_t)(end - at)) : NULL;
         if (colon)
-            at = colon + 1;
-        if (colon || (end && !memchr(at, '/', (size_t)(end - at))))
-            at = replace(at, (size_t)(end - at), MASK);
-    }
-    for (char *at = text; (at = strcasestr(at, "password="));) {
-        at += strlen("password=");
-        at = replace(at, value_length(at), MASK);
+            at = replace(colon + 1, (size_t)(end - colon - 1), MASK);
     }
 }
 
