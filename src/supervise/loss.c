@@ -118,10 +118,10 @@ static void record_failed_renewal(struct supervised *s, const struct messages *m
 static void on_loss_reported_by_store(struct supervised *s, const struct messages *messages,
                                       const struct lock *lock, const struct answer *answer) {
     char holder[HOLDER_BYTES];
-    bool may_be_released =
-        answer->loss_reason == LOSS_REASON_RELEASED || (lock->adopted && !answer->grant.stopping);
+    const struct step_event event = step_poll(&s->step, true);
 
-    step_publish_end(lock->name, may_be_released ? GRANT_RELEASED : GRANT_LOST);
+    if (answer->loss_reason == LOSS_REASON_RELEASED || event.own_release != OWN_RELEASE_NONE)
+        step_publish_end(lock->name, GRANT_RELEASED);
     if (answer->loss_reason == LOSS_REASON_RELEASED &&
         !lock->adopted) { /* by the command, or another process */
         if (is_renewing_lease(s) && !set_has_state(s->locks, MEMBER_HELD))
@@ -133,8 +133,10 @@ static void on_loss_reported_by_store(struct supervised *s, const struct message
     /* The store tells only the process that acquired a lock whether it was released on purpose. */
     error_set(&s->loss.why, LOST, EXIT_NOT_OWNED, "%s%s",
               lock->adopted && !answer->grant.stopping ? "released or lost: " : "", holder);
-    if (loss_is_ours_to_apply(s, step_poll(&s->step, true)))
+    if (loss_is_ours_to_apply(s, event))
         loss_apply(s, messages, loss_kill_at_ms(s), answer->grant.stopping);
+    /* This lets a second `vlock script` line go on, so the script must have its signal first. */
+    step_publish_end(lock->name, GRANT_LOST);
 }
 
 /* Handles a lease that could not be renewed in time. `last_error` is why the last renewal failed,

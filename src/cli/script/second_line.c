@@ -12,23 +12,19 @@
 /* The line may be part of a trap that has only seconds left, so it never waits for an outage. */
 enum { ASK_MS = 500, GUARD_POLL_MS = 10 };
 
-/* Returns true if the store answers in time that the grant of `run` has ended, and that no other
- * token of the script holds the lock. A store that has lost its data does not know. */
-static bool has_ended_in_store(struct context *ctx, const struct pick *pick,
-                               const struct inherited *run, int64_t deadline_ms, bool *is_held) {
+/* Returns DONE if one of the script's tokens holds the lock, LOST if none does, and FAILED if the
+ * store does not answer in time. */
+static enum outcome ask_store(struct context *ctx, const struct pick *pick, int64_t deadline_ms,
+                              struct answer *answer) {
     const struct request peek = {.kind = REQ_PEEK, .token = "", .retry.patient = true};
     const struct inherited *holder = NULL;
-    struct answer answer;
     struct error ignored;
-    enum outcome outcome;
 
     ctx->connect.connect_timeout_ms = ASK_MS;
     if (clock_now_ms() >= deadline_ms || context_open_store(ctx, &ignored) != DONE)
-        return false;
-    outcome = find_inherited_token_holding_lock(ctx->at, &ctx->loop, pick, peek, deadline_ms,
-                                                &holder, &answer, &ignored);
-    *is_held = outcome == DONE;
-    return outcome == LOST && answer.fence >= run->lock.fence;
+        return FAILED;
+    return find_inherited_token_holding_lock(ctx->at, &ctx->loop, pick, peek, deadline_ms, &holder,
+                                             answer, &ignored);
 }
 
 /* The store knows first that the lock is gone, but only the run can tell a release from a loss. */
@@ -38,16 +34,22 @@ static bool is_released(struct context *ctx, int64_t deadline_ms) {
     const struct inherited *run = pick.run || ctx->options->value[OPT_ANY]
                                       ? pick.run
                                       : inherited_find(inherited_all(), FROM_RUN, ctx->name, NULL);
-    bool is_held = false;
+    struct answer answer = {0};
+    enum outcome outcome;
+    enum grant_end end;
 
     if (!run)
         return false;
-    if (!has_ended_in_store(ctx, &pick, run, deadline_ms, &is_held))
-        return !is_held && step_published_end(run) == GRANT_RELEASED;
+    outcome = ask_store(ctx, &pick, deadline_ms, &answer);
+    if (outcome == DONE)
+        return false;
     deadline_ms = clock_now_ms() + ASK_MS;
-    while (step_published_end(run) == GRANT_LASTS && clock_now_ms() < deadline_ms)
+    while ((end = step_published_end(run)) == GRANT_LASTS && outcome == LOST &&
+           clock_now_ms() < deadline_ms)
         loop_sleep(&ctx->loop, clock_now_ms() + GUARD_POLL_MS);
-    return step_published_end(run) != GRANT_LOST;
+    /* If the run stays silent, the fence shows that the store has not merely lost its data. */
+    return end == GRANT_RELEASED || (end == GRANT_LASTS && outcome == LOST && answer.fence &&
+                                     answer.fence >= run->lock.fence);
 }
 
 static bool has_released(const struct options *options, char *name,
