@@ -81,7 +81,7 @@ static enum outcome recall_runs(struct options *options, const struct shell *she
         if (value && setenv(variables[i], value, 1) != 0)
             return error_set(why, FAILED, EXIT_SYSTEM, "out of memory");
     }
-    return inherited_read(options, why);
+    return inherited_add_runs(options, why);
 }
 
 enum outcome second_line_check(const struct options *options, const struct shell *shell,
