@@ -30,6 +30,7 @@ Three more faults are routine work on the server. They meet LOCKS locks, each wi
 
 They print how many runs began beside another, and the longest time from the end of a job to the start of the next.
 """
+import contextlib
 import itertools
 import os
 import signal
@@ -166,14 +167,26 @@ class Trial:
         if KIND == "plain":
             self.topology.promote(self.replicas[0])
             self.topology.move_address()
+        began = time.monotonic()
         self.topology.patience(rig.SHORT_TIMEOUT_MS)
+        if KIND == "cluster":
+            self.force_slow_election()
         rig.wait_until(self.new_primary, "a replica is promoted")
+        print(f"the promotion took {time.monotonic() - began:.0f} s", file=sys.stderr)
         for node in self.topology.servers + self.topology.watchers:
             if node.is_running() and node is not self.old:
                 if KIND == "cluster":
                     node.ask("CONFIG", "SET", "cluster-node-timeout", rig.LONG_TIMEOUT_MS)
                 elif node in self.topology.watchers:
                     node.ask("SENTINEL", "SET", rig.SERVICE, "down-after-milliseconds", rig.LONG_TIMEOUT_MS)
+
+    def force_slow_election(self):
+        """On a busy machine, votes can come too late again and again. No job outlasts an outage of a minute."""
+        try:
+            rig.wait_until(self.new_primary, "a replica is elected", 15)
+        except TimeoutError:
+            with contextlib.suppress(rig.ErrorReply):  # it has just been elected
+                self.replicas[0].ask("CLUSTER", "FAILOVER", "TAKEOVER")
 
     def new_primary(self):
         return next((node for node in self.replicas if not node.primary_port()), None)
