@@ -153,7 +153,7 @@ void pipes_open(const struct tree *tree, struct known_files *known, struct pipe_
 
 /* ---- socket pairs ---- */
 
-struct socket_search {
+struct pair_search {
     int *copies;
     unsigned count;
     struct known_files *known;
@@ -187,14 +187,14 @@ static bool is_socket_pair(int fd) {
            own.sa_family == AF_UNIX && own_bytes == sizeof(sa_family_t) && peer_bytes == own_bytes;
 }
 
-static bool may_copy_more(const struct socket_search *search) {
+static bool may_copy_more(const struct pair_search *search) {
     return search->count < PIPES_MAX_SOCKETS && clock_now_ms() < search->deadline_ms;
 }
 
 /* A tree_each_entry for /proc/PID/fd. Leaves out stdin: a copy of the reader's end would swallow
  * the output of a writer that lives on. */
 static bool copy_if_socket_pair(void *arg, int fds, const char *name) {
-    struct socket_search *search = arg;
+    struct pair_search *search = arg;
     long number = strtol(name, NULL, 10);
     bool is_wanted = number != STDIN_FILENO && link_begins(fds, name, "socket:");
     int copy = is_wanted ? (int)syscall(SYS_pidfd_getfd, search->pidfd, number, 0) : -1;
@@ -213,7 +213,7 @@ static bool copy_if_socket_pair(void *arg, int fds, const char *name) {
 /* A seccomp filter may kill the process that calls pidfd_getfd(2). */
 unsigned pipes_copy_sockets(const struct tree *tree, struct known_files *known, int64_t deadline_ms,
                             int copies[PIPES_MAX_SOCKETS]) {
-    struct socket_search search = {.copies = copies, .known = known, .deadline_ms = deadline_ms};
+    struct pair_search search = {.copies = copies, .known = known, .deadline_ms = deadline_ms};
 
     if (!is_any_socket_read(tree, deadline_ms) || prctl(PR_GET_SECCOMP) > 0)
         return 0;
