@@ -497,7 +497,7 @@ END
 }
 
 @test "a converted flock line that ends in a redirection and tolerates a lost lock is an error" {
-    line="$(<"$TESTS/lock/samples/033f939/crontab/flock.out") >>log 2>&1"
+    line="$(<"$TESTS/samples/1.5.11/crontab/flock.out") >>log 2>&1"
     gives 65 crontab -q -u local:/tmp/locks <<<"$line"
     says 'write --on-lost stop'
     gives 0 crontab -q -u local:/tmp/locks <<<"${line/stop-if-taken/stop}"

@@ -8,7 +8,7 @@
     stored.py versions FILE           prints the versions of the two slots
     stored.py bell FILE               prints the name of the bell of the first waiter
 
-It shares no code with vlock. Numbers are little-endian, as in tests/lock/samples.
+It shares no code with vlock. Numbers are little-endian, as in tests/samples.
 """
 
 import os

@@ -1,6 +1,6 @@
 #!/bin/bash
 # make.sh VLOCK FOLDER [PART]: has a release of vlock store some locks, and keeps the result in FOLDER, for
-# formats.bats. Run it once for each release that changes a format, as root: it gives itself a host
+# ../lock/formats.bats. Run it once for each release that changes a format, as root: it gives itself a host
 # name, ids of machine and boot, and a /tmp of its own. The samples of a release are never made again.
 #
 #   local/            the directory of the locks, without the bells
@@ -41,8 +41,8 @@
 set -eu
 unset CDPATH
 if [ $$ != 1 ]; then
-    # shellcheck source=../../lib/clock.bash
-    source "$(dirname "$0")/../../lib/clock.bash"
+    # shellcheck source=../lib/clock.bash
+    source "$(dirname "$0")/../lib/clock.bash"
     export -f shifted
     [ -z "${3-}" ] || mkdir -p "$2"
     mkdir "$2/${3-}"
