@@ -20,7 +20,7 @@ done
 ! have apt-get || provide need clang llvm libclang-rt-dev make cmake pkg-config libssl-dev python3 redis-server \
     $(sh packaging/get-source.sh --packages) backport valkey-server
 sh packaging/get-source.sh
-[ $# -gt 0 ] || sh packaging/get-old-redis.sh || say 'going on without Redis 6.0'
+[ $# -gt 0 ] || sh tests/fetch/get-old-redis.sh || say 'going on without Redis 6.0'
 
 # The counters are outside the checkout, because some tests become a user who cannot enter it.
 parent=$(find_temporary_parent)

@@ -94,7 +94,7 @@ provide $(packages_of "$@")
 PATH=$PATH:$PWD/build/actionlint/bin
 for linter; do
     case $linter in
-        actionlint) have actionlint || sh packaging/get-actionlint.sh || : ;; # Debian has no package of it
+        actionlint) have actionlint || sh tests/fetch/get-actionlint.sh || : ;; # Debian has no package of it
         clang-tidy) ! have clang-tidy-14 || sh packaging/get-source.sh ;;
     esac
 done

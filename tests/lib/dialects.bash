@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 
 # start_newest valkey|redis [ARG...]: like start_server, with the newest version from conda-forge
-# (packaging/get-newest-servers.sh). Skips the test if that is not installed.
+# (tests/fetch/get-newest-servers.sh). Skips the test if that is not installed.
 start_newest() {
     local programs=$TESTS/../build/newest/$1/bin
     [ -x "$programs/$1-server" ] || skip "there is no newest $1 here"

@@ -24,7 +24,7 @@
 # Exports RIG (its folder, with PORT/log for each node), RIG_URL (without a login), RIG_CACERT,
 # RIG_PASSWORD and SENTINEL_PASSWORD (empty without the option), and SERVICE. PORT, SOCK and SERVER_PID
 # are those of the first primary. A store such as cluster-newest-redis has the servers of
-# packaging/get-newest-servers.sh.
+# tests/fetch/get-newest-servers.sh.
 start_rig() {
     export RIG RIG_PID RIG_CACERT='' SERVER=${VLOCK_TEST_SERVER:-valkey}
     local folder=''

@@ -66,7 +66,7 @@ shares_lock_with() {
 
 # bats test_tags=all
 @test "so does valkey-py" {
-    python -c 'import valkey' || sh "$TESTS/../packaging/get-lock-tests.sh" valkey ||
+    python -c 'import valkey' || sh "$TESTS/fetch/get-lock-tests.sh" valkey ||
         skip 'not fetched: the source of python-valkey'
     make_guide_certificates
     start_guide_server

@@ -460,7 +460,7 @@ job_is_refused() {
 
 @test "github: actionlint finds no fault in the action and the workflows, and does find a wrong input" {
     PATH=$TESTS/../build/actionlint/bin:$PATH
-    command -v actionlint || skip 'there is no actionlint here (packaging/get-actionlint.sh)'
+    command -v actionlint || skip 'there is no actionlint here (tests/fetch/get-actionlint.sh)'
     mkdir -p .git .github/workflows
     cp -r "$TESTS/../packaging/github-action" action
     { recipe 'GitHub Actions' && recipe 'Release a GitHub lock early' | sed 's/^/      /'; } >.github/workflows/job.yml

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The recipes of docs/ci.md under programs that run whole pipelines: act and gitlab-ci-local
-# (packaging/get-runners.sh). Both run in a network namespace of their own, because act asks the
+# (tests/fetch/get-runners.sh). Both run in a network namespace of their own, because act asks the
 # internet for its newest version. So the store is a server on a unix socket.
 #
 # gitlab-ci-local starts jobs in waves: none begins while a job of the last wave runs, whatever `needs`
@@ -32,7 +32,7 @@ make_project_for() {
     mkdir -p bin project/.github/workflows
     PATH=$PWD/bin:$TESTS/../build/runners/bin:$PATH
     for program in git "$@"; do
-        command -v "$program" >/dev/null || skip "there is no $program here (packaging/get-runners.sh)"
+        command -v "$program" >/dev/null || skip "there is no $program here (tests/fetch/get-runners.sh)"
     done
     OFFLINE=(unshare --net)
     [ "$UID" -eq 0 ] || OFFLINE+=(--map-current-user)

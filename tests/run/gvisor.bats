@@ -15,7 +15,7 @@ need_gvisor() {
         "$TESTS/../build/gvisor/runsc" --root "$PWD/state" --network=none --ignore-cgroups
         'do' env --default-signal TMPDIR=/tmp sh -c '"$@"; exit' sh) # the shell reaps orphans
     ! grep -q __asan_init "$VLOCK_BIN" || skip 'the sanitizers need calls of their own'
-    "${SANDBOX[@]}" true || skip 'runsc cannot start here (packaging/get-runsc.sh)'
+    "${SANDBOX[@]}" true || skip 'runsc cannot start here (tests/fetch/get-runsc.sh)'
 }
 
 # run_in_gvisor: runs the script on stdin under gVisor with a local store, and checks that it succeeds.

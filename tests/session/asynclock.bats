@@ -68,7 +68,7 @@ passes() {
     setup_python
     "$PYTHON" -c 'import pytest_asyncio' || skip 'there is no pytest-asyncio here'
     SOURCE=$TESTS/../build/python-$1
-    sh "$TESTS/../packaging/get-lock-tests.sh" "$1" ||
+    sh "$TESTS/fetch/get-lock-tests.sh" "$1" ||
         skip "not fetched: the source of python-$1, which has the tests"
     start_server "$1"
     VLOCK_URL=$1://127.0.0.1:$PORT

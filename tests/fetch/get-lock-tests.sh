@@ -7,12 +7,12 @@
 set -eu
 unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/lib.sh"
+. "$here/../../packaging/lib.sh"
 case ${1-} in
     redis | valkey) package=python-$1 ;;
     *) die "usage: get-lock-tests.sh redis|valkey [DIRECTORY]" ;;
 esac
-into=${2:-$here/../build/$package}
+into=${2:-$here/../../build/$package}
 
 [ ! -d "$into" ] || exit 0
 have apt-get || die "there is no apt-get here to fetch the source of $package with"

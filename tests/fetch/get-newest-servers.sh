@@ -6,8 +6,8 @@
 set -eu
 unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/lib.sh"
-into=${1:-$here/../build/newest}
+. "$here/../../packaging/lib.sh"
+into=${1:-$here/../../build/newest}
 
 # Each is FOLDER:PACKAGE. Redis 6.2 is the oldest Sentinel that vlock supports, and Debian never had it.
 for one in valkey:valkey-server redis:redis-server redis-6.2:redis-server=6.2; do

@@ -5,8 +5,8 @@
 set -eu
 unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/lib.sh"
-into=${1:-$here/../build/gvisor}
+. "$here/../../packaging/lib.sh"
+into=${1:-$here/../../build/gvisor}
 
 [ ! -x "$into/runsc" ] || exit 0
 have apt-get || die "there is no apt-get here to fetch runsc with"

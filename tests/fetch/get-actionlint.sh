@@ -5,8 +5,8 @@
 set -eu
 unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/lib.sh"
-into=${1:-$here/../build/actionlint}
+. "$here/../../packaging/lib.sh"
+into=${1:-$here/../../build/actionlint}
 
 [ ! -x "$into/bin/actionlint" ] || exit 0
 have micromamba || die "there is no micromamba here to fetch actionlint with"

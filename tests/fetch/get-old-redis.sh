@@ -6,8 +6,8 @@
 set -eu
 unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/lib.sh"
-into=${1:-$here/../build/old-redis}
+. "$here/../../packaging/lib.sh"
+into=${1:-$here/../../build/old-redis}
 
 [ ! -x "$into/redis-server" ] || exit 0
 have apt-get || die "there is no apt-get here to fetch Redis 6.0 with"

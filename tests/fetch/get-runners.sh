@@ -5,8 +5,8 @@
 set -eu
 unset CDPATH
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/lib.sh"
-into=${1:-$here/../build/runners}
+. "$here/../../packaging/lib.sh"
+into=${1:-$here/../../build/runners}
 
 if [ ! -x "$into/bin/act" ]; then
     have micromamba || die "there is no micromamba here to fetch act with"
