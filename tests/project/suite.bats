@@ -299,9 +299,7 @@ TEXT
 
 @test "--feature runs the suites that testing.md lists for it, and names the features if there is no such one" {
     repository
-    mkdir -p repo/docs/contributing
-    printf '%s\n' '| `early` | `-e` | c |' '### One feature' '| feature | options | suites |' '| `once` | `--once` | a, b |' \
-        '| `other` | `-o`, `-p` | c |' '### More' '| `late` | `-l` | c |' >repo/docs/contributing/testing.md
+    printf '%s\n' '# late: `-l`: c' '' 'once: `--once`: a b' 'other: `-o`, `-p`: c' >repo/tests/features.txt
     for name in a b c; do put $name.bats once $name; done
     runs VLOCK_TEST_BUILDS=release --feature once
     [ "$status" -eq 0 ]
@@ -314,16 +312,16 @@ TEXT
     [ ! -e log ]
 }
 
-# feature_rows: prints the rows of testing.md's table of features.
-feature_rows() { sed -n '/^### One feature/,/^##* [^O]/p' "$TESTS/../docs/contributing/testing.md" | grep '^| `'; }
+# feature_rows: prints the features of features.txt.
+feature_rows() { grep '^[a-z]' "$TESTS/features.txt"; }
 
 @test "each suite that testing.md lists for a feature exists, and uses that feature" {
     feature_rows >rows
-    has rows '| `once` |'
-    while IFS='|' read -r _ feature subject suites _; do
+    has rows 'once: `--once`:'
+    while IFS=: read -r feature subject suites; do
         echo "$feature"
         files=()
-        for suite in ${suites//,/}; do files+=("$TESTS"/*/"$suite.bats"); done
+        for suite in $suites; do files+=("$TESTS"/*/"$suite.bats"); done
         ls "${files[@]}" >/dev/null
         [[ $subject == *'`'* ]] || continue
         grep -o '`[^`]*`' <<<"$subject" | tr -d '`' >words
@@ -332,7 +330,7 @@ feature_rows() { sed -n '/^### One feature/,/^##* [^O]/p' "$TESTS/../docs/contri
 }
 
 @test "each suite has a row in testing.md's table of features" {
-    feature_rows | cut -d '|' -f 4 | tr -s ', ' '\n' >listed
+    feature_rows | cut -d : -f 3 | tr -s ' ' '\n' >listed
     basename -s .bats "$TESTS"/*/*.bats | grep -vxFf listed | sed 's/$/.bats has no row/' | diff /dev/null -
 }
 
