@@ -229,10 +229,26 @@ vlock acquire -t 1h --token-file line.token line
 "$V" run line -- true >/dev/null & until vlock queue --json line | grep -q '"pid"'; do sleep 0.05; done
 vlock queue --json line
 vlock queue --promote "$(vlock queue --json line | jq -r '.waiters[0] | "\(.host):\(.pid)"')" line
+vlock queue --promote "$(vlock queue --json line | jq -r '.waiters[0].waiter')" line
 vlock queue --remove nowhere:1 line
 vlock queue --clear line # refused
 vlock queue --clear --yes line
 vlock release --token-file line.token line
+SCRIPT
+}
+
+failures_script() {
+    cat <<'SCRIPT'
+vlock run --tries 1 tried -- true # refused
+vlock run --once 1d --tries 1 tried -- sh -c 'exit 3'
+vlock run --once 1d --tries 1 --log - tried -- true
+vlock --json run --once 1d --tries 1 -E 9 tried -- true 2>&1
+vlock run --keep-output kept -- sh -c 'echo why; exit 3' >>kept.log 2>&1
+vlock history --failed --json kept
+vlock history --failed --json kept | jq -r '.events[0].output'
+vlock status --json kept
+vlock list --runs --openmetrics kept | grep -o '^vlock_last_failure[a-z_]*'
+vlock history 'kept*' # refused
 SCRIPT
 }
 
@@ -250,6 +266,7 @@ script() {
     token_operand_script
     timeline_script
     queue_script
+    failures_script
 }
 
 # A line that both versions refuse compares nothing else, so it must end with `# refused`.
