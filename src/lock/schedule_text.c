@@ -262,8 +262,8 @@ enum outcome schedule_parse(const char *text, struct schedule *out, struct error
                              begins_with_wildcard(words.word[FIELD_HOUR]);
     if (!schedule_min_days_apart(&schedule))
         return error_set(why, FAILED, EXIT_USAGE,
-                         "the schedule '%s' of --once never ticks: correct its day of month field, "
-                         "or its month field",
+                         "the schedule '%s' of --once is never due: correct its day of month "
+                         "field, or its month field",
                          text_cut_password(text));
     *out = schedule;
     return DONE;

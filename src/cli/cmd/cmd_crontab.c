@@ -135,7 +135,7 @@ static void warn_if_jobs_lack_time_zone(const struct messages *messages,
     if (reports->line && zone && *zone)
         message_warning(messages,
                         "TZ is set here, but cron does not pass it to the jobs, which may then "
-                        "lose ticks: if the cron daemon has this time zone, add --zone %s%s",
+                        "miss runs: if the cron daemon has this time zone, add --zone %s%s",
                         params->zone.follows ? "CRON_TZ," : "", zone);
 }
 

@@ -138,7 +138,7 @@ enum outcome conversion_handle_converted_job(struct conversion *c, const char *r
     if (timing == CRONTAB_OTHER_TICKS) {
         conversion_report(
             c, CRONTAB_ERROR, NULL,
-            "its time fields differ from its --once '%s', so it may lose ticks: write the same "
+            "its time fields differ from its --once '%s', so it may miss runs: write the same "
             "schedule in both places",
             line->once);
         return conversion_copy_line(c, raw_line);

@@ -110,7 +110,7 @@ static void test_invalid_schedules_are_explained(void) {
         {"0 4 * * 5#3", "week field '5#3' in the schedule of --once: crontab(5) has no L"},
         {"0 4 * * WED,8", "use 0 to 7"},
         {"0 4 * sun *", "bad month field 'sun'"},
-        {"0 4 30 2 *", "never ticks"},
+        {"0 4 30 2 *", "is never due"},
         {"@reboot", "bad schedule '@reboot'"},
         {"@daily 4", "bad schedule"},
         {"CRON_TZ= 0 4 * * *", "a zone and a schedule"},
