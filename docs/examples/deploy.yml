@@ -23,7 +23,7 @@ jobs:
       - uses: OWNER/vlock/packaging/github-action@TAG
         with: {name: "${{ inputs.target }}", mode: check, cacert: "${{ vars.LOCK_CA }}"}
       - uses: actions/checkout@v5
-      - run: exec vlock run --owned "$VLOCK_NAME" -- make deploy TARGET=${{ inputs.target }}
+      - run: exec vlock run -w 4m --owned "$VLOCK_NAME" -- make deploy TARGET=${{ inputs.target }}
   unlock:
     needs: [lock, deploy]
     if: always()

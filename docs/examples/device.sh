@@ -5,6 +5,6 @@
 set -e
 file=$(mktemp -u)
 device=$(vlock acquire -w 30m --keep-alive=$$ --token-file "$file" --any pixel7,pixel8)
-vlock run --token-file "$file" "$device" -- make install
-vlock run --token-file "$file" "$device" -- make test
-vlock release --token-file "$file" "$device"
+vlock run -w 1m --token-file "$file" "$device" -- make install
+vlock run -w 1m --token-file "$file" "$device" -- make test
+vlock release -w 1m --token-file "$file" "$device"

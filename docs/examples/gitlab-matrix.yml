@@ -30,7 +30,7 @@ deploy:
     - job: lock
       parallel: {matrix: [{TARGET: ['$[[ matrix.TARGET ]]']}]}
   script:
-    - vlock run --owned "$VLOCK_NAME" -- make deploy TARGET=$TARGET
+    - vlock run -w 4m --owned "$VLOCK_NAME" -- make deploy TARGET=$TARGET
 unlock:
   extends: [.vlock-release, .environments]
   needs:
