@@ -15,7 +15,7 @@ write_crontab() {
     {
         grep '^MAILTO=' example
         sed -n '/^```cron/,/^```$/p' "$TESTS"/../{README.md,docs/cron.md} | grep -vFf example |
-            sed -E '/-u local:/{s/-u local: //; s/ -- /-alone&/}; s/backup -- backup.sh/nightly -- backup.sh/' |
+            sed -E '/-u local:/{s/-u local: //; s/ -- /-alone&/}; s/backup -c /watched -c /; /-eq 69/s/backup -- /needed -- /' |
             sed -En "s|^([^ =]+ ){5} *|* * * * * $begin |p" | sed -E 's|cd /[-a-z/]+|cd /run/home|' | sort -u
     } >./crontab
 }
@@ -55,7 +55,7 @@ SH
     write_busybox_host
     install -D "$VLOCK_BIN" bin/vlock
     for job in bin/{sync-orders,pg_dump,import-orders,incremental-backup,full-backup,send-report} \
-        bin/{backup.sh,send-invoices,certbot,rsync} sbin/backup; do
+        bin/{backup.sh,curl,fetch-statements,send-invoices,certbot,rsync}; do
         install /dev/stdin "$job" <<'SH'
 #!/bin/sh
 echo "${0##*/} $(vlock config | grep -c unix:///run/store/sock)" >>/run/home/ran
@@ -74,12 +74,12 @@ SH
     tail said* busybox-*/{ran,mail,vlock.err} || :
 
     cd busybox-configured
-    jobs=(backup backup.sh certbot full-backup import-orders incremental-backup pg_dump rsync send-invoices send-report
-        sync-orders)
+    jobs=(backup.sh certbot curl fetch-statements full-backup import-orders incremental-backup pg_dump rsync send-invoices
+        send-report sync-orders)
     diff <(sort -u ran) <(printf '%s 1\n' "${jobs[@]}")
     gives 0 list -a --names
-    names=(backup "certbot-$(hostname)" disk dump full import{,-alone} incremental invoices mirror nightly orders{,-0400,-0730}
-        overdue production:mail report staging:mail sync{,-alone})
+    names=(backup "certbot-$(hostname)" disk dump full import{,-alone} incremental invoices mirror needed orders{,-0400,-0730}
+        overdue production:mail report staging:mail statements sync{,-alone} watched)
     [ "${lines[*]}" = "${names[*]}" ]
     grep '^To: root|.*|overdue .* exit 1 ' mail
     grep '^To: root|the disk is full|$' mail

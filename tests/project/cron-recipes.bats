@@ -22,7 +22,7 @@ with_programs() {
     local job
     mkdir bin
     ln -s "$VLOCK_BIN" bin/vlock
-    for job in sync-orders import-orders backup.sh send-invoices certbot; do
+    for job in sync-orders import-orders backup.sh fetch-statements send-invoices certbot; do
         install /dev/stdin bin/$job <<'SH'
 #!/bin/sh
 echo "$VLOCK_NAME${BROKEN:+ broken}" >>log
@@ -220,19 +220,60 @@ others_wait() {
     done
 }
 
-@test "A nightly job on many hosts: a job that always fails runs on three of five hosts" {
-    with_programs
-    line=$(nightly_line)
-    BROKEN=1 first_host_starts "$line"
+# five_hosts_fail NAME LINE: five hosts start LINE together, and its job fails.
+five_hosts_fail() {
+    local hosts host
+    BROKEN=1 first_host_starts "$2"
     hosts=("$FIRST")
     for _ in 1 2 3 4; do
-        BROKEN=1 cron_starts "$line"
+        BROKEN=1 cron_starts "$2"
         hosts+=($!)
     done
-    until_true 30 shows backup '.waiting == 4'
+    until_true 30 shows "$1" '.waiting == 4'
     touch go
     for host in "${hosts[@]}"; do wait "$host" || :; done
-    logged 'backup broken'{,,}
+}
+
+@test "A nightly job on many hosts: after the job has failed on each of five hosts, the next try makes the backup" {
+    with_programs
+    line=$(nightly_line)
+    five_hosts_fail backup "$line"
+    for _ in 1 2; do cron_runs 0 "$line"; done
+    logged 'backup broken'{,,,,} backup
+    not grep . mail
+}
+
+@test "A nightly job on many hosts: a job that is stopped starts again, unless the advised pause comes first" {
+    with_programs
+    line=$(nightly_line)
+    stop="$(inline_code docs/cron.md 'A nightly job on many hosts' '^vlock stop') --yes"
+    first_host_starts "$line"
+    others_wait "$line"
+    sh -c "$stop"
+    ends 79 "$FIRST"
+    until_true 30 logged backup backup
+    background sh -c "exec $(inline_code docs/cron.md 'A nightly job on many hosts' '^vlock pause')"
+    pauser=$!
+    until_true 30 shows backup '.waiting == 2'
+    sh -c "$stop"
+    ends 0 $pauser
+    touch go
+    : >mail
+    cron_runs 0 "${line/-w 10m/-n}"
+    shows backup '.waiting == 1'
+    ttl_between backup $((2 * 3600000 + 600000)) $((3 * 3600000)) # beyond the wait of the last try
+    logged backup backup
+    not grep . mail
+    gives 0 queue --clear --yes backup
+    for host in "${OTHERS[@]}"; do wait "$host" || :; done
+}
+
+@test "A job whose failures cost something: three of five hosts use up the tries at once, and a later try is skipped" {
+    with_programs
+    line=$(tick 'A job whose failures cost something')
+    five_hosts_fail statements "$line"
+    cron_runs 0 "$line"
+    logged 'statements broken'{,,}
     not grep . mail
 }
 
@@ -249,53 +290,133 @@ others_wait() {
     done
 }
 
-@test "A job that must run while the server is down: it runs once in an outage, and otherwise only under the lock" {
+@test "A job that must run while the server is down: it runs without the lock only in an outage, and every failure shows" {
+    start_server valkey
+    export VLOCK_URL=valkey://127.0.0.1:$PORT
     with_programs
-    line=$(recipe 'A job that must run while the server is down')
+    tick 'A job that must run while the server is down' >script
     touch go
-    BROKEN=1 sh -c "$line"
-    for _ in 1 2; do sh -c "$line"; done
-    VLOCK_URL=unix://$PWD/down sh -c "${line/-w 10m/-w 200ms}"
-    logged 'backup broken' backup ''
+    cli config set maxmemory 1
+    cron_runs 77 'sh script'
+    has mail OOM
+    cli config set maxmemory 0
+    BROKEN=1 cron_runs 3 'sh script'
+    for _ in 1 2; do cron_runs 0 'sh script'; done
+    logged 'backup broken' backup
+    stop_server
+    sed -i 's/-w 10m/-w 200ms/' script
+    BROKEN=1 cron_runs 3 'sh script'
+    cron_runs 0 'sh script'
+    logged 'backup broken' backup ' broken' ''
 }
 
-@test "Send failures to a chat: three hosts post each failure once, also after the chat was down" {
+# start_webhook TITLE FILE: starts a web server, and writes its URL to FILE as that section says. The server answers with
+# the status in ./answer, and adds a line to ./posts for each request that it accepts.
+start_webhook() {
     command -v curl || skip 'there is no curl here'
-    with_programs
-    recipe 'Send failures to a chat' | install /dev/stdin post
-    background python3 -c 'import http.server, os
+    echo 200 >answer
+    : >posts
+    background python3 -c 'import http.server, pathlib
 class Hook(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
-        body = self.rfile.read(int(self.headers["Content-Length"]))
-        if not os.path.exists("down"):
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        status = int(pathlib.Path("answer").read_text())
+        if status == 200:
             with open("posts", "ab") as posts:
-                posts.write(body + b"\n")
-        self.send_response(503 if os.path.exists("down") else 200)
+                posts.write(body.replace(b"\n", b"") + b"\n")
+        self.send_response(status)
+        self.send_header("Location", "/moved")
         self.end_headers()
+    do_GET = do_POST
 server = http.server.HTTPServer(("127.0.0.1", 0), Hook)
 with open("port", "w") as port:
     print(server.server_port, file=port)
 server.serve_forever()'
-    chat=$!
+    WEBHOOK=$!
     until_true 30 test -s port
-    inline_code docs/cron.md 'Send failures to a chat' ^url | sed "s|https://chat.example|http://127.0.0.1:$(<port)|" >~/chat.conf
+    inline_code docs/cron.md "$1" ^url | sed "s|https://[a-z]*.example|http://127.0.0.1:$(<port)|" >"$2"
     export no_proxy=127.0.0.1
-    gives 1 run backup -- false
-    gives 0 run good -- true
-    touch down
-    not ./post
-    rm down
-    gives 1 run 'a "b" \c' -- false
-    hosts=()
-    for _ in 1 2 3; do
-        cron_starts ./post
-        hosts+=($!)
-    done
-    for host in "${hosts[@]}"; do ends 0 "$host"; done
-    cron_runs 0 ./post
+}
+
+# chat_hears [TEXT]: two runs of ./post are silent. Together they post one message, which matches the pattern TEXT, or none.
+chat_hears() {
+    : >posts
+    : >mail
+    for _ in 1 2; do cron_runs 0 ./post; done
     not grep . mail
-    jq -r .text posts | LC_ALL=C sort | diff - <(printf "%s has failed on $(hostname)\n" 'a "b" \c' backup)
-    kill $chat
+    [ "$(wc -l <posts)" -eq $# ]
+    # shellcheck disable=SC2053 # a pattern
+    [[ $(jq -r .text posts) == ${1-} ]]
+}
+
+@test "One alert for all jobs, in a chat: a bad night, an outage and each recovery give one message, and a rescued job none" {
+    with_programs
+    start_webhook 'One alert for all jobs, in a chat' ~/chat.conf
+    recipe 'One alert for all jobs, in a chat' | install /dev/stdin post
+    line=$(nightly_line)
+    touch go
+    chat_hears '*no job with a schedule*'
+    BROKEN=1 cron_runs 3 "${line/backup --/rescued --}"
+    cron_runs 0 "${line/backup --/rescued --}"
+    chat_hears 'Overdue jobs: none'
+    for _ in 1 2 3; do
+        BROKEN=1 cron_runs 3 "$line"
+        gives 1 run --once '30 2 * * *' 'a "b"' -- false
+    done
+    chat_hears $'Overdue jobs: a "b"\nbackup'
+    VLOCK_URL=unix://$PWD/down chat_hears '*cannot connect*'
+    gives 0 forget --yes 'a "b"'
+    chat_hears 'Overdue jobs: backup'
+    cron_runs 0 "$line"
+    chat_hears 'Overdue jobs: none'
+    gives 0 list --runs --names
+    [ "${lines[*]}" = 'a "b" backup rescued' ]
+    kill "$WEBHOOK"
+}
+
+@test "One alert for all jobs, in a chat: after an error or a redirect of the chat, or without jq, a later run posts the message" {
+    with_programs
+    start_webhook 'One alert for all jobs, in a chat' ~/chat.conf
+    recipe 'One alert for all jobs, in a chat' | install /dev/stdin post
+    touch go
+    cron_runs 0 "$(nightly_line)"
+    chat_hears
+    gives 1 run --once '30 2 * * *' report -- false
+    for answer in 503 404 301 307; do
+        echo $answer >answer
+        observe ./post
+        [ "$status" -ne 0 ]
+        says curl
+    done
+    echo 200 >answer
+    install -D /dev/stdin without/jq <<<$'#!/bin/sh\nexit 127'
+    PATH=$PWD/without:$PATH cron_runs 127 ./post
+    [ ! -s posts ]
+    chat_hears 'Overdue jobs: report'
+    kill "$WEBHOOK"
+}
+
+@test "A monitor such as Healthchecks: only a success sends a ping, and a ping that fails repeats no backup" {
+    with_programs
+    start_webhook 'A monitor such as Healthchecks' ~/ping.conf
+    line=$(tick 'A monitor such as Healthchecks')
+    BROKEN=1 first_host_starts "$line"
+    cron_runs 0 "${line/-w 10m/-n}"
+    touch go
+    ends 3 "$FIRST"
+    VLOCK_URL=unix://$PWD/down cron_runs 69 "${line/-w 10m/-n}"
+    [ ! -s posts ]
+    for _ in 1 2; do cron_runs 0 "$line"; done
+    logged 'backup broken' backup
+    [ "$(wc -l <posts)" -eq 1 ]
+
+    next_night
+    touch go
+    echo 503 >answer
+    for _ in 1 2; do cron_runs 0 "$line"; done
+    logged backup
+    has mail 503
+    kill "$WEBHOOK"
 }
 
 # on_host NAME STATUS LINE: runs LINE on a host with that name.
@@ -305,7 +426,7 @@ on_host() { cron_runs "$2" "unshare -ru sh -c 'hostname $1 && exec sh -c \"\$0\"
     unshare -ru true || skip 'no namespaces can be made here'
     with_programs
     line=$(tick 'A job that each host needs')
-    [ "$line" = "$(readme_recipe 'Guard a cron job' 3 | cron_commands)" ]
+    [[ $line == *" $(inline_code README.md 'Guard a cron job' hostname) -- "* ]]
     touch go
     for _ in 1 2; do on_host web1 0 "$line"; done
     BROKEN=1 on_host web2 3 "$line"

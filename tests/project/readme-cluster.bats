@@ -13,7 +13,7 @@ README=$TESTS/../README.md
 with_programs() {
     mkdir bin
     ln -s "$VLOCK_BIN" bin/vlock
-    witness bin/{make,sync-orders,backup.sh,certbot}
+    witness bin/{make,sync-orders,backup.sh}
     export PATH=$PWD/bin:$PATH TMPDIR=$PWD
 }
 
@@ -24,8 +24,7 @@ with_programs() {
     readme_recipe 'Guard a cron job' | cron_commands | sed 's/-u local: //' >>script
     observe sh -e script
     [ "$status/$output$stderr" = 0/ ]
-    logged 'make deploy under deploy'{,,} 'sync-orders under sync' 'backup.sh under backup' \
-        "certbot renew -q under certbot-$(hostname)"
+    logged 'make deploy under deploy'{,,} 'sync-orders under sync' 'backup.sh under backup'
 }
 
 @test "the README's runs do the same with their options after NAME" {
@@ -49,6 +48,8 @@ with_programs() {
 @test "the README's script for CI, and the other commands of a token, work as shown" {
     with_programs
     transcript docs/scripts.md 'From acquire to release' | replay
+    readme_recipe 'Hold a lock for a fixed time' >fixed
+    sh -e fixed
     readme_recipe 'Lock the steps of a CI job' >steps
     observe sh steps
     [ "$status/$stderr" = 0/ ]

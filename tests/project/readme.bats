@@ -154,3 +154,25 @@ prepare_ci_job() {
     logged 'make migrate under deploy'{,}
     stop_server
 }
+
+@test "Hold a lock for a fixed time: each line does what its comment says, and none but locked succeeds after a loss" {
+    with_programs
+    readme_recipe 'Hold a lock for a fixed time' >script
+    eval "$(sed 1q script)"
+    for command in acquire extend reacquire owned locked release; do grep "^vlock $command " script >$command; done
+    sh acquire
+    sh extend
+    ttl_between staging 600001 900000
+    sh reacquire
+    ttl_between staging 1 600000
+    for command in owned locked release; do sh $command; done
+    not sh locked
+
+    sh acquire
+    gives 0 break --yes staging
+    gives 0 acquire -t 1h --token-file other staging
+    for pair in extend:79 reacquire:79 owned:1 locked:0 release:79; do
+        observe sh ${pair%:*}
+        [ "$status" -eq ${pair#*:} ]
+    done
+}

@@ -86,7 +86,7 @@ replay_on() { on_machine "$1" env "${@:2}" python3 /run/test/transcript.py; }
 # run_cron_job_on NAME: makes that machine's cron run the job now, and sets JOB_STATUS. The --once schedule is moved
 # to a distant hour, so that no new period begins during the test.
 run_cron_job_on() {
-    on_machine "$1" sed -i "s/^30 2 \* \* \*/@reboot/; s/'30 2 /'30 $HOUR /; s|send-report\$|&; echo \$? >/run/lock/ended|" /etc/cron.d/shop
+    on_machine "$1" sed -i "s/^30 2-4 \* \* \*/@reboot/; s/'30 2 /'30 $HOUR /; s|send-report\$|&; echo \$? >/run/lock/ended|" /etc/cron.d/shop
     on_machine "$1" sh -ec 'install -dm 777 /run/lock; rm -f /run/lock/ended /run/crond.reboot; cron'
     until_true 30 on_machine "$1" test -s /run/lock/ended
     on_machine "$1" sh -c 'kill -KILL "$(cat /run/crond.pid)"'
