@@ -30,8 +30,9 @@ enum { MAX_BUNDLED_LETTERS = 3 }; /* short options in one word, as in -xnq */
 #define TIMEOUT_IS_TTL "for the time to live, which redis-py calls timeout: -t TTL"
 
 #define NO_RETRY                                                                                  \
-    "vlock itself never repeats a command; with --once, the next run tries again, and --tries N " \
-    "limits how often"
+    "vlock itself never repeats a command, and --tries N only caps its failures; let cron try "   \
+    "until it succeeds: 30 2-4 * * * vlock run -w 10m -E 0 --max-runtime 2h --once '30 2 * * *' " \
+    "NAME -- CMD"
 
 #define SEE_FLOCK "see docs/flock.md (FILES in 'man vlock')"
 
