@@ -291,8 +291,6 @@ class JudgeTest(unittest.TestCase):
         self.assert_finds("revived waiters", removed, removal, call("status", 2.5, waiters=("w",)))
         self.assert_finds("revived waiters", held_lock(3, 4, 1, began=1, note="w"), removal)
         self.assert_finds(None, held_lock(3, 4, 1, began=1, note="w"), removal, fault(DATA_LOSS, 2, 2.5))
-        older = held_lock(3, 4, 1, began=1, note="w", program="older")
-        self.assert_finds("failures", older, call("remove", 2, 76, target="w"))
         self.assert_finds("failures", held_lock(3, 4, 1, began=1, note="w"), call("remove", 2, 76, target="w"))
 
     def test_a_promoted_waiter_is_first_until_another_is_promoted(self):

@@ -731,12 +731,12 @@ class Worker:
 
     def steer_contended_queue(self):
         verb = self.rand.choice(["promote", "promote", "remove", "remove", "clear"])
-        Client(self.crowd, "new").steer(verb, self.rand.choice(["{a}plain", "{a}plain", "{c}pool"]), self.rand)
+        self.client.steer(verb, self.rand.choice(["{a}plain", "{a}plain", "{c}pool"]), self.rand)
 
     def steer_own_queue(self):
         """Waiters of both programs queue up behind a holder, and some are killed. An operator steers them
         meanwhile."""
-        name, operator = self.new_lock_name(), Client(self.crowd, "new")
+        name, operator = self.new_lock_name(), Client(self.crowd, self.client.program)
         verbs = self.rand.choices(["promote", "remove", "clear"], [4, 3, 1], k=3)
 
         def waiter(program, deed):
