@@ -3,7 +3,8 @@
 starts it, in namespaces of its own.
 
 Real processes play a scene on a real server. A picture holds what a terminal of 80 columns showed,
-and no other text. From one run to the next only times change."""
+and no other text. From one run to the next only times change. For the README's picture, the server's
+clock is set, so that a night passes in a moment."""
 import contextlib
 import fcntl
 import html
@@ -23,6 +24,8 @@ import pyte
 COLUMNS, ROWS = 80, 40
 PATIENCE = 120  # seconds, a bound against hanging alone
 PROMPT = "$ "
+WAITING = r"waiting ([3-9]|\d\d+)s.* held by .* for \d.*s"  # a slow machine skips some seconds
+HOUR, DAY = 3600, 86400
 
 
 class Terminal:
@@ -54,6 +57,11 @@ class Terminal:
     def enter(self, text):
         os.write(self.master, text.encode() + b"\r")
         self.wait(lambda: PROMPT + text in self.lines())
+
+    def end_input(self):
+        """Types Ctrl-D for the running command, and waits for its end."""
+        os.write(self.master, b"\x04")
+        self.wait(self.is_ready)
 
     def see(self, pattern):
         """What is shown as soon as a line matches."""
@@ -108,7 +116,7 @@ def is_listening(port):
 
 
 @contextlib.contextmanager
-def server():
+def server(**variables):
     """Within this locks.example answers. It keeps nothing on disk, which the doctor finds."""
     with socket.socket() as any_socket:  # in a new network namespace the loopback device is down
         up = struct.pack("16sH14x", b"lo", 1)
@@ -116,7 +124,7 @@ def server():
     command = ["valkey-server", "--save", "", "--requirepass", os.environ["VLOCK_PASSWORD"],
                "--port", "0", "--tls-port", "6379", "--tls-auth-clients", "no",
                "--tls-cert-file", "cert", "--tls-key-file", "key"]
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
+    with subprocess.Popen(command, env={**os.environ, **variables}, stdout=subprocess.DEVNULL) as process:
         try:
             while not is_listening(6379):
                 if process.poll() is not None:
@@ -136,22 +144,60 @@ def wait():
     # Without a note the line that shows the wait fits the terminal.
     with held("ci-3", 4120, "deploy", "--note", ""):
         terminal.enter("vlock run deploy -- ./deploy.sh")
-        waiting = terminal.see(r"waiting ([3-9]|\d\d+)s.* held by .* for .*[s)]$")  # a slow machine skips some
+        waiting = terminal.see(WAITING)
     return [waiting, terminal.result()]
+
+
+def readme_command(pattern):
+    """The README's first command that matches, without a comment or the time fields of cron."""
+    with open(os.path.join(os.path.dirname(__file__), os.pardir, "README.md"), encoding="utf-8") as readme:
+        return re.search(pattern, readme.read()).group()
+
+
+def set_server_clock(when):
+    """Sets the clock of the server in front() to this time, from which it runs on."""
+    with open("clock.new", "w") as file:
+        file.write(str(round(when - time.time())))
+    os.rename("clock.new", "clock")
+
+
+@contextlib.contextmanager
+def at_work(host, pid, line, began, ended):
+    """Within this the job of that shell line waits for its input. By the server's clock, it has begun
+    at `began`, and it is `ended` now. The long TTL outlasts that step of the clock."""
+    set_server_clock(began)
+    settings = {**os.environ, "VLOCK_TTL": "1h", "VLOCK_KEEP_OUTPUT": "yes"}
+    pipe = subprocess.PIPE
+    with open("mail", "w") as mail, \
+            on_host(host, pid, "sh", "-c", "exec " + line, env=settings, stdin=pipe, stdout=pipe, stderr=mail) as job:
+        job.stdout.readline()
+        set_server_clock(ended)
+        yield
+        job.stdin.close()
 
 
 def front():
     """A deploy waits for its turn, and the history shows why a backup has failed"""
-    waiting, _ = wait()
+    with open("Makefile", "w") as makefile:
+        makefile.write("deploy:\n\t@echo; cat\n")
     with open("backup.sh", "w") as script:
-        script.write("#!/bin/sh\necho 'Fatal: wrong password or no key found' >&2\nexit 1\n")
+        script.write("#!/bin/sh\necho; cat\necho 'tar: /backup/shop.tar: No space left on device' >&2\nexit 2\n")
     os.chmod("backup.sh", 0o755)
-    with open("cron.log", "w") as log:
-        on_host("db-1", 911, "vlock", "run", "--keep-output", "--note", "", "backup", "--", "./backup.sh",
-                stderr=log).wait()
-    terminal = Terminal()
-    terminal.enter("vlock history --failed --since 3d")
-    return [waiting, terminal.result()]
+    nightly = readme_command(r"vlock run .* -- backup\.sh")
+    deploy = readme_command(r"vlock run deploy -- make deploy")
+    night = (time.time() - 4 * HOUR) // DAY * DAY  # the last one in which both tries are over
+    set_server_clock(night)
+    with server(LD_PRELOAD=os.path.abspath("clock.so")):
+        for host, began, took in (("web1", 2.5 * HOUR + 1, 14 * 60 + 12), ("web2", 3.5 * HOUR + 1, 13 * 60 + 47)):
+            with at_work(host, 911, nightly, night + began, night + began + took):
+                pass
+        deployer, reader = Terminal(), Terminal()
+        with at_work("ci3", 412, deploy, time.time() - 130, time.time()):
+            deployer.enter(deploy)
+            waiting = deployer.see(WAITING)
+        deployer.end_input()
+        reader.enter(readme_command(r"vlock history --failed"))
+        return [waiting, reader.result()]
 
 
 def list_():
@@ -227,13 +273,18 @@ def picture(title, screens):
         f"<title>{html.escape(title)}</title>", f"<style>{STYLE}</style>", *drawn, "</svg>\n"])
 
 
+def draw(scene):
+    path = os.path.join(sys.argv[1], scene.__name__.rstrip("_") + ".svg")
+    drawing = picture(scene.__doc__, scene())
+    with open(path, "w", encoding="utf-8") as file:
+        file.write(drawing)
+
+
 def main():
     with server():
-        for scene in (list_, wait, front, runs, doctor):
-            path = os.path.join(sys.argv[1], scene.__name__.rstrip("_") + ".svg")
-            drawing = picture(scene.__doc__, scene())
-            with open(path, "w", encoding="utf-8") as file:
-                file.write(drawing)
+        for scene in (list_, wait, runs, doctor):
+            draw(scene)
+    draw(front)  # on a server of its own
 
 
 main()

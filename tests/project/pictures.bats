@@ -31,8 +31,9 @@ shows_lines() {
     shows_lines pictures/wait.svg 'A run that waits.*' '\$ vlock run deploy -- ./deploy.sh' \
         'vlock: deploy: waiting [0-9]+s, 1st of 1, held by ci-3 pid [0-9]+ for .*' \
         '\$ vlock run deploy -- ./deploy.sh' 'vlock: deploy: taken after .*' 'version 2.5 is live'
-    shows_lines pictures/front.svg '\$ vlock run deploy -- ./deploy.sh' 'vlock: deploy: waiting .* held by ci-3 .*' \
-        '\$ vlock history --failed --since 3d' 'backup .* db-1 .* exit 1.*' ' +\| Fatal: wrong password or no key found'
+    shows_lines pictures/front.svg '\$ vlock run deploy -- make deploy' 'vlock: deploy: waiting .* held by ci3 .* for [0-9]+m.*' \
+        '\$ vlock history --failed' 'backup .* 03:3.* web2 .* 1[0-9]m[0-9s]* +exit 2 +root: backup.sh' \
+        ' +\| tar: .* No space left on device' 'backup .* 02:3.* web1 .* 1[0-9]m[0-9s]* +exit 2 +root: backup.sh'
     shows_lines pictures/list.svg '\$ vlock list' 'NAME +HOLDER .*' 'backup +db-1:.*' \
         'deploy +ci-3:.* 2 +.*: v2.4' '\$ vlock status deploy' 'deploy: held' ' +1\. +ci-7 pid .*' \
         ' +2\. +ci-4 pid .*'
