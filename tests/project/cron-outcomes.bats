@@ -44,7 +44,7 @@ here() { sed -E "s|-u local:|&$PWD/locks|; s|^export PATH=[^:]*|export PATH=$PWD
 results_in() {
     [ -n "$3" ]
     : >log
-    observe sh -ec "$3"
+    observe sh -c "$3"
     [ "$status/$(wc -l <log)" = "$1/$2" ]
 }
 
@@ -138,7 +138,7 @@ in_outage() {
     job=$(tick 'A nightly job on many hosts')
     alert=$(tick 'One alert for all jobs, by mail')
     for title in 'Install a job' 'Change its schedule' 'Rename a job' 'Run a job by hand' 'Retire a job'; do
-        steps=$(recipe "$title")
+        steps="set -e; $(recipe "$title")"
         for night in 0 3; do
             empty_stores
             gives 0 run --once @yearly another -- true # or the alert would say that it has no job
