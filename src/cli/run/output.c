@@ -15,9 +15,8 @@ enum { READ_MS = 2000, OWN_LINES = 64 };
 /* The last messages of the guard since the command has started. They go to the same file. */
 static char *own_lines[OWN_LINES];
 
-bool run_forward_message(const void *arg, const char *bytes, size_t length, bool needed) {
+void run_note_own_message(const struct run *run, const char *bytes, size_t length) {
     static unsigned count;
-    const struct run *run = arg;
 
     if (run->output_mark >= 0) {
         char **line = &own_lines[count++ % OWN_LINES];
@@ -25,7 +24,6 @@ bool run_forward_message(const void *arg, const char *bytes, size_t length, bool
         free(*line);
         *line = strndup(bytes, length);
     }
-    return guard_queue_stderr(run->supervised.guard, bytes, length, needed);
 }
 
 void run_mark_output(struct run *run) {
