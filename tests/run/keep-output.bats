@@ -100,11 +100,13 @@ repeat() { printf "%$1s" '' | sed "s/ /$2/g"; }
 }
 
 # bats test_tags=asan,same
-@test "the last 300 bytes are kept, from the start of a line or else of a character" {
+@test "the last 300 bytes are kept, from the start of a line if that loses at most 30, or else of a character" {
     needs_events
     line=$(repeat 99 x)
     fails_with "first"$'\n'"$line"$'\n'"$line"$'\n'"$line"$'y\n\n' "$line"$'\n'"$line"$'\n'"${line}y"
-    fails_with "$line"$'\n'"$line"$'\n'"${line}yz" "$line"$'\n'"${line}yz"
+    fails_with "$line"$'\n'"$(repeat 270 y)" "$(repeat 270 y)"
+    fails_with "$line"$'\n'"$(repeat 269 y)" "$(repeat 30 x)"$'\n'"$(repeat 269 y)"
+    fails_with "$(repeat 400 a): denied"$'\nmake: Error 1' "$(repeat 278 a): denied"$'\nmake: Error 1'
     fails_with "$(repeat 40000 a)$(repeat 150 'b ')c" "$(repeat 149 ' b') c"
     fails_with "$(repeat 200 漢)!" "$(repeat 99 漢)!"
     fails_with "$(repeat 300 %)" "$(repeat 131 %)"
