@@ -174,13 +174,30 @@ ROWS
 }
 
 # bats test_tags=same
-@test "the token of an outer run is masked, and so is a password with quotes" {
+@test "the token of an outer run is masked, and so is the password of a URL that has a quote" {
     needs_events
     observe "$VLOCK_BIN" run --token outer-secret "$K-outer" -- \
         "$VLOCK_BIN" run --keep-output "$K" -c 'echo "[outer-secret]" >&2; false'
     kept '[************]'
     fails_with 'x://user:pa"ss@host/' 'x://user:***@host/'
-    fails_with $'password=\'two words\' password="a b" x password=\'open end\nlast' $'password=*** password=*** x password=***\nlast'
+}
+
+# bats test_tags=asan,same
+@test "password= is masked to the end of its line, and in the query of a URL to the next &" {
+    needs_events
+    SECRET='k7&Qz9 x"y' logged 1 'bash -xc "false --password=\"\$SECRET\" --all"; echo next; false'
+    kept $'+ false \'--password=***\nnext'
+    while IFS='|' read -r printed masked; do
+        fails_with "$printed"$'\nlast' "$masked"$'\nlast'
+    done <<'ROWS'
+PGPASSWORD='two words' psql|PGPASSWORD=***
+curl -d user=ann&password=k7&Qz9 https://a/?b|curl -d user=ann&password=***
+https://a/?b=1 --password=k7&Qz9|https://a/?b=1 --password=***
+https://a/b;password=k7&Qz9|https://a/b;password=***
+why?password=k7&Qz9|why?password=***
+pg://db/x?user=ann&password=two words&ssl=1 is down|pg://db/x?user=ann&password=***&ssl=1 is down
+pg://db/x?password=a1b2&sslpassword=c3d4 e|pg://db/x?password=***&sslpassword=***
+ROWS
 }
 
 # bats test_tags=same

@@ -55,14 +55,14 @@ static void replace_all(char *text, const char *part, const char *with) {
         text = replace(text, strlen(part), with);
 }
 
-/* A value in quotes includes them, and ends with its line at the latest. */
-static size_t value_length(const char *value) {
-    size_t length;
+/* Returns true if the word of `text` that has `at` is a URL whose query begins before `at`. */
+static bool is_in_query(const char *text, const char *at) {
+    const char *word = at, *host;
 
-    if (*value != '\'' && *value != '"')
-        return strcspn(value, "&" SPACES);
-    length = 1 + strcspn(value + 1, (char[]){*value, '\n', '\0'});
-    return length + (value[length] == *value);
+    while (word > text && !strchr(SPACES, word[-1]))
+        word--;
+    host = memmem(word, (size_t)(at - word), "://", strlen("://"));
+    return host && memchr(host, '?', (size_t)(at - host));
 }
 
 /* A login without a ':' may be a password, too. A password after a ':' reaches up to the last '@'
@@ -71,7 +71,7 @@ static size_t value_length(const char *value) {
 static void mask_url_passwords(char *text) {
     for (char *at = text; (at = strcasestr(at, "password="));) {
         at += strlen("password=");
-        at = replace(at, value_length(at), MASK);
+        at = replace(at, strcspn(at, is_in_query(text, at) ? "&\n" : "\n"), MASK);
     }
     for (char *at = text; (at = strstr(at, "://"));) {
         char *end, *colon;
