@@ -8,9 +8,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Far more than is kept, so that the caller finds the beginning of a secret that it must mask. */
-enum { TAIL_BYTES = 32768 };
-
 /* Static, because the thread may never end. */
 static struct {
     pthread_t thread;

@@ -1,11 +1,15 @@
 /* tail.h - reads back the end of what a command has written to stderr, if that is a regular file.
  *
  * The command's descriptors stay as they are. A process that copied its output would hide a full
- * disk from the command, and take its stderr away from whatever outlives that process. */
+ * disk from the command, and break a job that reads its own log. Only a pipe or socket needs such a
+ * process: see copier/copier.h. */
 #ifndef VLOCK_PROC_TAIL_H
 #define VLOCK_PROC_TAIL_H
 
 #include <stdint.h>
+
+/* Far more than is kept, so that the caller finds the beginning of a secret that it must mask. */
+enum { TAIL_BYTES = 32768 };
 
 /* Returns the size of stderr; -1 if it is no regular file. Call it before the command starts. */
 int64_t tail_mark(void);

@@ -2,6 +2,7 @@
  *
  *   supervise.c      the loop, signals, and the stop of what the command has left
  *   step_request.c   the stop of a step whose script gives up the lock
+ *   delivery.c       the wait for the command's output
  *   loss.c           the lease: renewals, and what a lost lock means for the command
  *   stop.c           the tree: --signal and SIGKILL, and the watchdog's deadline for them
  *   reap.c           the command's end, and which processes are left */
@@ -99,6 +100,19 @@ bool stop_keeps_lock_while_stuck(const struct supervised *s);
 
 /* Returns true if the lock is instead released WAIT_LIMIT_MS after --max-runtime. */
 bool stop_releases_lock_while_stuck(const struct supervised *s);
+
+/* ---- delivery.c ---- */
+
+/* Begins the wait, if a job has ended by itself and its output passes through a copier. */
+void delivery_begin(struct supervised *s);
+
+/* Returns true, and ends the wait, if the output is delivered, the reader has stalled,
+ * --max-runtime has expired, the lock is gone, or vlock has got a signal. Only a lost lock changes
+ * the run's result. */
+bool delivery_is_over(struct supervised *s);
+
+/* Returns when delivery_is_over() must be called again, at the latest. */
+int64_t delivery_ends_at_ms(const struct supervised *s);
 
 /* ---- step_request.c ---- */
 

@@ -70,6 +70,12 @@ void loss_apply(struct supervised *s, const struct messages *messages, int64_t k
 
     s->lease = LEASE_LOST;
     watchdog_update(s);
+    if (s->awaits_delivery) { /* as if the release had found the loss: nothing is stopped */
+        error_set(&error, LOST, EXIT_NOT_OWNED, "%s: the command's output had not been read yet",
+                  s->loss.why.text);
+        message_error(messages, &error);
+        return;
+    }
     /* There is no time to ask a daemon that uses our lock to stop by itself. */
     if (!warn && (s->child.ended ? steps_any_running(supervised_scripts(s)) : !is_orderly))
         background_interrupt(&s->background, ENDING_STOP, CLOCK_NEVER);

@@ -69,6 +69,14 @@ def measure_servers(servers):
     for server in servers:
         server.ask("EVAL", COPY_RECORD_SCRIPT, 1, "{job-1}:vlock:fence", LOCKS)
     print_row(f"server: `list --runs`, {LOCKS:,} such locks", time_listings(urls, LOCKS))
+    for server in servers:
+        server.ask("FLUSHALL")
+    with tempfile.TemporaryFile() as log:
+        for program, url in zip(PROGRAMS, urls):
+            for _ in range(30):
+                subprocess.run([program, "run", "-u", url, "--restart-grace=0", "--keep-output", "job-1",
+                                "-c", "seq -s ' ' 200 >&2; false"], stderr=log)
+    print_row("server: a full history of failures with their output", memory_usage(servers))
 
 
 def measure_directories(urls):

@@ -57,3 +57,22 @@ is_past_its_retries() { has log FATAL || (($(grep -c 'exit status 77' log) > 4))
     cli config set save ''
     leads_again
 }
+
+@test "with --keep-output, the history has a failed program's last lines, and its logs are as without it" {
+    command -v supervisord || skip 'there is no supervisord here'
+    printf '%s\n' '[supervisord]' logfile=log childlogdir=. >conf
+    for keep in no yes; do
+        printf '%s\n' "[program:$keep]" "environment=VLOCK_KEEP_OUTPUT=$keep" startsecs=0 autorestart=false \
+            "command=$VLOCK_BIN run $K-$keep -c 'seq 20000; echo no space left >&2; exit 3'" \
+            "stdout_logfile=$keep.out" "stderr_logfile=$keep.err" >>conf
+    done
+    background supervisord -n -c conf
+    for keep in no yes; do until_true 30 has log "exited: $keep (exit status 3"; done
+    kill $!
+    ends 0 $!
+    cmp no.out yes.out
+    cmp no.err yes.err
+    has yes.err 'no space left'
+    gives 0 history --failed "$K-yes"
+    [[ $output == *'| no space left' ]]
+}

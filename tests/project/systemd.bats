@@ -24,6 +24,43 @@ write_program_ignoring_term() {
         '(trap "" TERM; : >runs; exec sleep 300) &' 'while :; do sleep 300 & wait $!; done'
 }
 
+# start_journal: runs systemd's journal beside the manager, with its files in that manager's /run.
+start_journal() {
+    [ -x $SYSTEMD-journald ] || skip 'there is no journald here'
+    echo 0123456789abcdef0123456789abcdef >machine-id
+    in_systemd_namespaces sh -ec 'mount -t tmpfs tmpfs /var/log; mount --bind /run/test/machine-id /etc/machine-id' ||
+        skip 'the journal cannot have a place of its own here'
+    printf '%s\n' '[Service]' "ExecStart=$SYSTEMD-journald" >units/journald.service
+    user_systemctl start journald
+    until_true 30 in_systemd_namespaces test -S /run/systemd/journal/stdout
+}
+
+# logged TAG: prints the priority and the text of each line that the journal has with this identifier.
+logged() { in_systemd_namespaces journalctl -o json -t "$1" | jq -r '"\(.PRIORITY) \(.MESSAGE)"'; }
+
+@test "with --keep-output, the history has a failed unit's last lines, and the journal is as without it" {
+    start_systemd
+    start_journal
+    write_program job 'seq 500' '[ "$(stat -Lc %d:%i /proc/self/fd/2)" != "$JOURNAL_STREAM" ] || printf "<3>" >&2' \
+        'echo "no space left" >&2' 'exit 3'
+    has_logged_all() { [[ $(logged "$1") == *'no space left' ]]; }
+    for user in root nobody; do
+        for keep in no yes; do
+            mkdir "units/$user-$keep.service.d"
+            printf '%s\n' '[Service]' Type=oneshot User=$user "Environment=VLOCK_KEEP_OUTPUT=$keep" \
+                "SyslogIdentifier=$user-$keep" "ExecStart=/usr/local/sbin/vlock run $user -- job" >"units/$user-$keep.service"
+            printf '%s\n' '[Service]' StandardOutput=journal >"units/$user-$keep.service.d/z.conf"
+            not user_systemctl start $user-$keep
+            [ "$(unit_property $user-$keep ExecMainStatus)" = 3 ]
+            until_true 30 has_logged_all $user-$keep
+        done
+        diff <(logged $user-no) <(logged $user-yes)
+        [ "$(logged $user-yes | tail -n 1)" = '3 no space left' ]
+        gives 0 history --failed $user
+        [[ $output == *$'| 500\n    | <3>no space left'* ]]
+    done
+}
+
 # --- leader and standby ----------------------------------------------------------------------
 
 # install_leader_unit [SED]: installs the recipe as scheduler.service.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# run --keep-output: the history has the end of what a failed command has written to a file.
+# run --keep-output: the history has the end of what a failed command has written. copier.bats has pipes and sockets.
 # also on: valkey cluster sentinel old-redis dragonfly quorum
 # shellcheck disable=SC2016,SC2086 # an inner shell expands the quoted code; $form is split into words
 
@@ -86,10 +86,11 @@ repeat() { printf "%$1s" '' | sed "s/ /$2/g"; }
 @test "where no output can be kept, the run is as without the option, and only -v says why" {
     reason='stderr is not a regular file'
     ! on_quorum || reason='a quorum cannot store it'
-    observe sh -c '"$VLOCK_BIN" run --keep-output "$K" -c "echo piped >&2; exit 3" 2>&1 | cat'
+    mkfifo fifo
+    observe sh -c 'cat fifo & "$VLOCK_BIN" run --keep-output "$K" -c "echo piped >&2; exit 3" 2>fifo; wait'
     prints piped
     kept
-    observe sh -c '"$VLOCK_BIN" run -v --keep-output "$K" -- false 2>&1 | cat'
+    observe sh -c 'cat fifo & "$VLOCK_BIN" run -v --keep-output "$K" -- false 2>fifo; wait'
     [[ $output == *"no output is kept, because $reason"* ]]
     gives 0 acquire -t 1h --token-file token "$K"
     gives 3 run --keep-output --token-file token "$K" -c 'echo step >&2; exit 3'

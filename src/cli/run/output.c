@@ -26,6 +26,14 @@ void run_note_own_message(const struct run *run, const char *bytes, size_t lengt
     }
 }
 
+static bool redirect_to_copier(struct run *run) {
+    if (!copier_redirect(&run->copier))
+        return false;
+    run->supervised.copier = &run->copier;
+    guard_state(run->supervised.guard)->stderr_fd = run->copier.input;
+    return true;
+}
+
 void run_mark_output(struct run *run) {
     const char *obstacle = NULL;
 
@@ -36,8 +44,8 @@ void run_mark_output(struct run *run) {
         obstacle = "a quorum cannot store it";
     else if (run->supervised.role != ROLE_OWNER || run->options.overlap)
         obstacle = "the history gets no result of this command";
-    else if ((run->output_mark = tail_mark()) < 0)
-        obstacle = "stderr is not a regular file";
+    else if ((run->output_mark = redirect_to_copier(run) ? 0 : tail_mark()) < 0)
+        obstacle = "stderr is not a regular file, and cannot be copied";
     if (obstacle)
         message_event(&run->ctx.messages, "no output is kept, because %s", obstacle);
 }
@@ -124,19 +132,36 @@ static const char *select_output(char *text, const char *added, const struct run
     return *from ? from : NULL;
 }
 
+/* These two return the last kilobytes of stderr, and set *added to the part that the command has
+ * written. They return NULL if that is not known by `deadline_ms`. */
+static char *read_from_file(struct run *run, int64_t deadline_ms, char **added) {
+    struct pollfd done = {.fd = tail_begin_reading(), .events = POLLIN};
+
+    if (done.fd < 0 || loop_wait(&run->ctx.loop, &done, 1, deadline_ms) != WAKE_READY)
+        return NULL;
+    return tail_text(run->output_mark, added);
+}
+
+static char *read_from_copier(struct run *run, int64_t deadline_ms, char **added) {
+    struct pollfd answer = {.fd = copier_ask(&run->copier, COPIER_TAIL), .events = POLLIN};
+
+    while (!copier_has_answered(&run->copier, COPIER_TAIL))
+        if (loop_wait(&run->ctx.loop, &answer, 1, deadline_ms) != WAKE_READY)
+            return NULL;
+    return *added = copier_tail(&run->copier);
+}
+
 const char *run_read_output(struct run *run) {
     int64_t now_ms = clock_now_ms(), left_ms;
-    struct pollfd done = {.events = POLLIN};
-    char *text = NULL, *added;
+    char *text, *added;
 
     if (run->output_mark < 0)
         return NULL;
     /* Nobody renews the lease now, so leave most of it for the release. */
     left_ms = lock_ends_ms(set_first_lock_to_expire(&run->acq.set)) - now_ms;
-    done.fd = tail_begin_reading();
-    if (done.fd >= 0 && loop_wait(&run->ctx.loop, &done, 1,
-                                  now_ms + clock_earlier(left_ms / 4, READ_MS)) == WAKE_READY)
-        text = tail_text(run->output_mark, &added);
+    text = (run->supervised.copier
+                ? read_from_copier
+                : read_from_file)(run, now_ms + clock_earlier(left_ms / 4, READ_MS), &added);
     if (!text)
         message_event(&run->ctx.messages, "no output is kept, because stderr could not be read");
     return text ? select_output(text, added, run) : NULL;
