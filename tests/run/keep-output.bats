@@ -92,8 +92,34 @@ repeat() { printf "%$1s" '' | sed "s/ /$2/g"; }
     kept
     observe sh -c 'cat fifo & "$VLOCK_BIN" run -v --keep-output "$K" -- false 2>fifo; wait'
     [[ $output == *"no output is kept, because $reason"* ]]
+}
+
+# bats test_tags=same
+@test "on a terminal, a failed run with the option says that nothing is kept, and the variable is silent" {
+    needs_events
+    on_terminal() { TYPED='' observe python3 "$TESTS/tools/screen.py" 200 "$VLOCK_BIN" run "$@"; }
+    on_terminal --keep-output "$K" -c 'echo why >&2; exit 3'
+    [[ $status == 3 && ${#lines[@]} == 2 && ${lines[1]} == *'stderr is a terminal: '*'add 2>>FILE' ]]
+    kept
+    on_terminal --keep-output "$K" -- true
+    prints ''
+    VLOCK_KEEP_OUTPUT=yes on_terminal "$K" -- false
+    prints ''
+    TYPED='' observe python3 "$TESTS/tools/screen.py" 200 sh -c '"$VLOCK_BIN" run --keep-output "$K" -c "echo why >&2; exit 3" 2>>FILE'
+    prints ''
+    kept why
+}
+
+@test "a step warns that its --keep-output has no effect, unless its run has the option too, and the variable is silent" {
     gives 0 acquire -t 1h --token-file token "$K"
-    gives 3 run --keep-output --token-file token "$K" -c 'echo step >&2; exit 3'
+    gives 0 run --keep-output --token-file token "$K" -- true
+    says '--keep-output has no effect with --token-file' "give it to a 'vlock run' that holds the lock"
+    gives 0 run "$K-outer" -- "$VLOCK_BIN" run --owned --keep-output "$K-outer" -- true
+    says '--keep-output has no effect with --owned'
+    gives 3 run --keep-output "$K-outer" -- "$VLOCK_BIN" run --owned --keep-output "$K-outer" -c 'echo inner >&2; exit 3'
+    [ "$stderr" = inner ]
+    on_quorum || K=$K-outer kept inner
+    VLOCK_KEEP_OUTPUT=yes gives 3 run --token-file token "$K" -c 'echo step >&2; exit 3'
     [ "$stderr" = step ]
     gives 0 release --token-file token "$K"
     gives 0 history --failed --json "$K"

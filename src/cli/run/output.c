@@ -1,6 +1,7 @@
 /* output.c - --keep-output: finds what a failed command has written last, and masks its secrets. */
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/text.h"
@@ -151,12 +152,23 @@ static char *read_from_copier(struct run *run, int64_t deadline_ms, char **added
     return *added = copier_tail(&run->copier);
 }
 
+/* Somebody who tries the option would take the empty history for a fault. A setting applies to all
+ * runs, most of which have no terminal, so it stays silent. */
+static void explain_terminal(const struct run *run) {
+    if (run->ctx.options->value[OPT_KEEP_OUTPUT] && !run->ctx.connect.quorum &&
+        isatty(STDERR_FILENO))
+        message_note(&run->ctx.messages,
+                     "no output is kept, because stderr is a terminal: to keep it, add 2>>FILE");
+}
+
 const char *run_read_output(struct run *run) {
     int64_t now_ms = clock_now_ms(), left_ms;
     char *text, *added;
 
-    if (run->output_mark < 0)
+    if (run->output_mark < 0) {
+        explain_terminal(run);
         return NULL;
+    }
     /* Nobody renews the lease now, so leave most of it for the release. */
     left_ms = lock_ends_ms(set_first_lock_to_expire(&run->acq.set)) - now_ms;
     text = (run->supervised.copier
