@@ -297,7 +297,7 @@ TEXT
     [ "$(sed -n 's/^release //p' log | paste -sd/)" = heavy/light ]
 }
 
-@test "--feature runs the suites that testing.md lists for it, and names the features if there is no such one" {
+@test "--feature runs the suites that features.txt lists for it, and names the features if there is no such one" {
     repository
     printf '%s\n' '# late: `-l`: c' '' 'once: `--once`: a b' 'other: `-o`, `-p`: c' >repo/tests/features.txt
     for name in a b c; do put $name.bats once $name; done
@@ -315,7 +315,7 @@ TEXT
 # feature_rows: prints the features of features.txt.
 feature_rows() { grep '^[a-z]' "$TESTS/features.txt"; }
 
-@test "each suite that testing.md lists for a feature exists, and uses that feature" {
+@test "each suite that features.txt lists for a feature exists, and uses that feature" {
     feature_rows >rows
     has rows 'once: `--once`:'
     while IFS=: read -r feature subject suites; do
@@ -329,7 +329,7 @@ feature_rows() { grep '^[a-z]' "$TESTS/features.txt"; }
     done <rows
 }
 
-@test "each suite has a row in testing.md's table of features" {
+@test "each suite is in a line of features.txt" {
     feature_rows | cut -d : -f 3 | tr -s ' ' '\n' >listed
     basename -s .bats "$TESTS"/*/*.bats | grep -vxFf listed | sed 's/$/.bats has no row/' | diff /dev/null -
 }
