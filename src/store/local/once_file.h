@@ -31,7 +31,6 @@
 #define ONCE_FILE_PREFIX ".once-"
 
 struct once_file {
-    bool exists;     /* if false, all fields are zero */
     int64_t used_ms; /* the last recorded use of the lock (wall clock) */
     struct success success;
     bool has_serial;

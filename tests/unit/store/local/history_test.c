@@ -94,7 +94,7 @@ static bool age_once_file(const char *key, int64_t days) {
     struct once_file once_file;
 
     snprintf(record.key, sizeof record.key, "%s", key);
-    if (once_file_read(dir_of(client), key, &once_file, NULL) != DONE || !once_file.exists)
+    if (once_file_read(dir_of(client), key, &once_file, NULL) != DONE || !once_file.used_ms)
         return false;
     once_file.used_ms = clock_wall_ms() - days * DAY_MS;
     once_file.success.until_ms = once_file.success.began_ms ? once_file.used_ms : 0;
