@@ -16,7 +16,7 @@ bool deadline_can_wait(int64_t deadline_ms) {
 
 int64_t deadline_for_request(int64_t deadline_ms, const struct connect_options *connect,
                              struct request *request) {
-    request->retry.will_wait = deadline_ms != 0;
+    store_set_will_wait(request, deadline_ms != 0);
     request->retry.patient = deadline_ms != CLOCK_NEVER && deadline_can_wait(deadline_ms);
     return request->retry.patient ? clock_after(deadline_ms, FSM_GRACE_MS)
                                   : deadline_for_release_or_withdrawal(deadline_ms, connect);

@@ -68,7 +68,8 @@ static void send_query(struct session *s, struct query *query) {
     if (query->task->verb == VERB_WAIT || query->task->verb == VERB_LOCKED)
         free_wait_fill_request(&query->state, query->task->name, &query->request);
     query->request.waits = query->listens && query->state.listens;
-    query->request.retry.will_wait = query->task->verb == VERB_WAIT && deadline_ms == CLOCK_NEVER;
+    store_set_will_wait(&query->request,
+                        query->task->verb == VERB_WAIT && deadline_ms == CLOCK_NEVER);
     query->request.retry.awaits_holder = query->task->verb == VERB_OWNED;
     query->request.retry.patient =
         now_ms < deadline_ms && (deadline_ms != CLOCK_NEVER || query->replied);

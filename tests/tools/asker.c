@@ -43,8 +43,7 @@ static const char *const VERBS[] = {
     [REQ_ACQUIRE] = "acquire", [REQ_WITHDRAW] = "withdraw", [REQ_RELEASE] = "release",
     [REQ_EXTEND] = "extend",   [REQ_RESET] = "reset",       [REQ_RENEW] = "renew",
     [REQ_RECOVER] = "recover", [REQ_BREAK] = "break",       [REQ_STOP] = "stop",
-    [REQ_CALL] = "",           [REQ_PEEK] = "peek",         [REQ_FORGET] = "forget",
-    [REQ_STEER] = "steer"};
+    [REQ_PEEK] = "peek",       [REQ_FORGET] = "forget",     [REQ_STEER] = "steer"};
 
 static const char *const OUTCOMES[] = {
     [DONE] = "DONE",     [HELD] = "HELD",       [LOST] = "LOST",       [SPENT] = "SPENT",
@@ -102,7 +101,8 @@ static struct request parse_request(char *const words[]) {
         last_result_set_end(&request.job.result, text_field(words, "outcome"),
                             (int)number_field(words, "status"));
     request.job.result.is_step = number_field(words, "step");
-    while (request.kind < REQ_PEEK && strcmp(VERBS[request.kind], words[2]) != 0)
+    while (request.kind < REQ_PEEK &&
+           (!VERBS[request.kind] || strcmp(VERBS[request.kind], words[2]) != 0))
         request.kind++;
     if (request.kind == REQ_ACQUIRE && text_field(words, "tries")) {
         tries.limit = (uint64_t)number_field(words, "tries");

@@ -159,7 +159,7 @@ void batch_send(struct batch *b, struct target *t, struct request request, batch
     if (has_deadline(b) && by_ms < b->last_reply_ms + MIN_REPLY_WAIT_MS)
         by_ms = b->last_reply_ms + MIN_REPLY_WAIT_MS;
     request.retry.patient = has_deadline(b);
-    request.retry.will_wait = b->deadline_ms != 0;
+    store_set_will_wait(&request, b->deadline_ms != 0);
     t->step = next;
     t->lock = (struct lock){.at = t->lock.at};
     store_wake_at(t->lock.at, CLOCK_NEVER);

@@ -63,7 +63,7 @@ enum lockfile_obstacle {
 
 struct lockfile {
     int fd;         /* -1: not open */
-    bool read_only; /* opened without write permission, which suffices only for REQ_PEEK */
+    bool read_only; /* opened without write permission, which suffices only for a peek */
     enum lockfile_obstacle obstacle;
     dev_t device;                   /* of the file that was open last */
     ino_t inode;                    /* 0: no file has been opened yet */

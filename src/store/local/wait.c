@@ -18,7 +18,7 @@
  * For a group, the lease is the one that expires next, and the live holder may be any of its
  * members.
  *
- * A waiting REQ_PEEK watches the file and the lease. It rereads a frequently written file at most
+ * A waiting peek watches the file and the lease. It rereads a frequently written file at most
  * every LAZY_MS.
  *
  * Otherwise the first waiter does not watch the file, because that would add two system calls to
@@ -57,7 +57,7 @@ void local_wait_end(struct local_lock *lock) {
 
 void local_wait_begin(struct local_lock *lock, const struct request *request) {
     struct local_wait *wait = &lock->wait;
-    bool is_peek = request->kind == REQ_PEEK;
+    bool is_peek = store_is_peek(request->kind);
 
     if (is_peek ? wait->is_peek : strcmp(wait->id, request->id) == 0)
         return;
@@ -76,13 +76,13 @@ static bool belongs_to_wait(const struct local_txn *txn) {
     const struct local_wait *wait = &txn->lock->wait;
     const struct request *request = txn->request;
 
-    if (request->kind == REQ_PEEK)
+    if (store_is_peek(request->kind))
         return request->waits;
     return (request->kind == REQ_ACQUIRE || request->kind == REQ_WITHDRAW) && *wait->id &&
            strcmp(wait->id, request->id) == 0;
 }
 
-/* Returns true if the waiter depends on inotify to wake it: it is a REQ_PEEK, or it is first in
+/* Returns true if the waiter depends on inotify to wake it: it is a peek, or it is first in
  * the queue and the holder is alive past its lease. */
 static bool needs_watch(const struct local_wait *wait) {
     return wait->is_peek || (wait->overdue && wait->waiters_ahead == 0);
@@ -116,7 +116,7 @@ void local_wait_on_answer(const struct local_txn *txn, enum outcome outcome) {
 
     if (!belongs_to_wait(txn) || outcome == FAILED)
         return;
-    if (txn->request->kind != REQ_PEEK && (outcome != HELD || txn->declined)) {
+    if (!store_is_peek(txn->request->kind) && (outcome != HELD || txn->declined)) {
         local_wait_end(lock);
         return;
     }

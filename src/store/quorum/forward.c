@@ -42,10 +42,10 @@ static bool should_forward_to(const struct ballot *b, const struct peer *peer, b
 
 bool forward_begin(struct ballot *b, int64_t now_ms) {
     const struct peer *queue =
-        b->request.kind == REQ_PEEK ? find_member_with_newest_waiter(b) : NULL;
+        store_is_peek(b->request.kind) ? find_member_with_newest_waiter(b) : NULL;
     bool fenced = false;
 
-    if (b->request.kind == REQ_PEEK && !queue)
+    if (store_is_peek(b->request.kind) && !queue)
         return false;
     for (const struct peer *peer = b->peers; peer < b->peers + b->membership->count; peer++)
         fenced = fenced || has_requested_grant(b, peer);
@@ -84,7 +84,7 @@ void forward_on_answer(struct ballot *b, unsigned member, const struct store_eve
                                    .left_ms = answer->ttl_ms,
                                    .fence = answer->fence};
     stpcpy(reply->token, answer->holder);
-    if (b->request.kind == REQ_PEEK)
+    if (store_is_peek(b->request.kind))
         b->answer.queue.waiting = answer->queue.waiting;
 }
 
@@ -126,7 +126,7 @@ void forward_move(struct ballot *b, int64_t now_ms) {
     struct round_summary summary;
 
     summarize_round(b, &summary);
-    if (kind == REQ_PEEK) {
+    if (store_is_peek(kind)) {
         await_waiter_list(b, &summary, now_ms);
     } else if (summary.replied < needed) {
         timing_on_no_majority(b, &summary, now_ms);

@@ -216,14 +216,14 @@ static struct told_store told;
 
 static void note_request(struct store_lock *lock, const struct request *request, int64_t by_ms) {
     note_bar();
-    note(sent, request->kind == REQ_ACQUIRE   ? "acquire"
-               : request->kind == REQ_RELEASE ? "release"
-               : request->kind == REQ_EXTEND  ? "extend"
-               : request->kind == REQ_RENEW   ? "renew"
-               : request->kind != REQ_PEEK    ? "other"
-               : request->waits               ? "peek-to-listen"
-               : request->peek.waiters        ? "peek-queue"
-                                              : "peek");
+    note(sent, request->kind == REQ_ACQUIRE    ? "acquire"
+               : request->kind == REQ_RELEASE  ? "release"
+               : request->kind == REQ_EXTEND   ? "extend"
+               : request->kind == REQ_RENEW    ? "renew"
+               : !store_is_peek(request->kind) ? "other"
+               : request->waits                ? "peek-to-listen"
+               : request->peek.waiters         ? "peek-queue"
+                                               : "peek");
     place_begin(lock, request, by_ms);
 }
 
@@ -236,7 +236,7 @@ static bool next_event(struct store *store, struct store_event *out) {
     told.fates = mood->fates;
     if (!told.fates || !place_next(store, out))
         return false;
-    if (out->type == STORE_ANSWERED && ((struct place *)(void *)out->lock)->kind == REQ_PEEK)
+    if (out->type == STORE_ANSWERED && store_is_peek(((struct place *)(void *)out->lock)->kind))
         out->answer = mood->peeked;
     return true;
 }

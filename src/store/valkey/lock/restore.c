@@ -7,8 +7,8 @@
 #include "store/valkey/lock/lock.h"
 
 static bool is_waiter_request(const struct valkey_lock *lock) {
-    return lock->request.retry.will_wait && valkey_needs_restart_info(lock) &&
-           (lock->policy->does == ACQUIRES || lock->policy->does == ONLY_READS);
+    return lock->request.retry.will_wait && lock->policy->restores &&
+           valkey_needs_restart_info(lock);
 }
 
 bool valkey_sends_remembered_pause(const struct valkey_lock *lock) {

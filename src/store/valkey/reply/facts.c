@@ -342,7 +342,7 @@ static bool read_underlying_pause(const struct request *request, const char *tex
         return false;
     out->pause.left_ms = valkey_ttl_from_pttl(left);
     extras->under = text;
-    if (under && (request->kind == REQ_PEEK || strcmp(out->holder, request->token) == 0) &&
+    if (under && (store_is_peek(request->kind) || strcmp(out->holder, request->token) == 0) &&
         text_copy(under->token, sizeof under->token, text, strlen(text)))
         under->ends_ms = clock_after(clock_now_ms(), out->pause.left_ms);
     return true;

@@ -1,14 +1,15 @@
 /* policy.c - the table of the kinds of requests: see policy.h. */
 #include "store/valkey/rules/policy.h"
 
-/* What all requests of a holder have in common, and those that also set its lease. */
+/* What all requests of a holder have in common, those that also set its lease, and peeks. */
 #define BY_HOLDER .heeds_restart = true, .acts_on_grant = true, .needs_token = true
 #define ON_LEASE  BY_HOLDER, .sets_lease = true, .spares_keys = true, .can_be_split = true
+#define PEEKS     .script = LUA_PEEK, .label = "status", .does = ONLY_READS, .spares_keys = true
 
 /* clang-format off */
 const struct policy policies[POLICIES] = {
     [REQ_ACQUIRE]     = {.script = LUA_ACQUIRE, .ack = ACK_GRANT, .does = ACQUIRES,
-                         .sets_lease = true, .heeds_restart = true},
+                         .sets_lease = true, .heeds_restart = true, .restores = true},
     [REQ_WITHDRAW]    = {.script = LUA_WITHDRAW, .does = WITHDRAWS},
     [REQ_RELEASE]     = {.script = LUA_RELEASE, .ack = ACK_RELEASE, BY_HOLDER, .does = RELEASES,
                          .ends_grant = true, .ends_run = true, .spares_keys = true},
@@ -32,10 +33,10 @@ const struct policy policies[POLICIES] = {
     [REQ_FORGET]      = {.script = LUA_FORGET},
     [REQ_STEER]       = {.script = LUA_STEER, .label = "queue", .ack = ACK_WRITE},
     [REQ_CALL]        = {.script = LUA_MEMBER, .label = "the request"},
-    [REQ_PEEK]        = {.script = LUA_PEEK, .label = "status", .does = ONLY_READS,
-                         .heeds_restart = true, .spares_keys = true},
-    [POLICY_CHECK]    = {.script = LUA_PEEK, .label = "status", .does = ONLY_READS, BY_HOLDER,
-                         .keeps_grant = true, .asks_why = true, .spares_keys = true},
+    [REQ_CHECK]       = {PEEKS, BY_HOLDER, .restores = true, .keeps_grant = true, .asks_why = true},
+    [REQ_SEAL]        = {PEEKS, .heeds_restart = true, .restores = true},
+    [REQ_AWAIT]       = {PEEKS, .heeds_restart = true, .restores = true},
+    [REQ_PEEK]        = {PEEKS, .heeds_restart = true},
     [REQ_LIST]        = {.script = LUA_LIST, .does = ONLY_READS, .spares_keys = true},
 };
 /* clang-format on */
@@ -47,7 +48,5 @@ const struct policy *policy_of(const struct request *request) {
         return &policies[POLICY_PAUSE];
     if (request->kind == REQ_RESET && request->job.result.outcome)
         return &policies[POLICY_HOLD_FOR];
-    if (request->kind == REQ_PEEK && request->peek.as_holder)
-        return &policies[POLICY_CHECK];
     return &policies[request->kind];
 }

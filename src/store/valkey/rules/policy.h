@@ -44,6 +44,7 @@ struct policy {
     bool heeds_restart; /* it asks for the run id, and waits for the restart grace period */
     bool acts_on_grant; /* it reclaims a lost grant of this process */
     bool keeps_grant;   /* a key check follows it in the same write */
+    bool restores;      /* with retry.will_wait, it restores a lost pause: see lock/restore.c */
     bool asks_why;      /* after a NO, the request goes on as POLICY_ASK_WHY */
     bool only_checks;   /* it sends a TTL of 1 ms, which a renewal never applies */
     /* With Sentinels or a cluster: */
@@ -57,8 +58,7 @@ enum {
     POLICY_SUCCESS = REQ_LIST + 1, /* a release that records a success for --once */
     POLICY_HOLD_FOR,               /* a reset that ends a run, and keeps the lock for --hold-for */
     POLICY_PAUSE,                  /* a reset that turns the grant into a pause */
-    POLICY_CHECK,                  /* a late run's peek, which stands in for its renewal */
-    POLICY_ASK_WHY,                /* the renewal that learns why that run has lost its lock */
+    POLICY_ASK_WHY, /* the renewal with which a REQ_CHECK learns why a lock is lost */
     POLICIES
 };
 

@@ -103,7 +103,7 @@ static void test_losses(void) {
 }
 
 static void test_late_run(void) {
-    struct scene it = usual(POLICY_CHECK, PURPOSE_REQUEST, RESULT_NO);
+    struct scene it = usual(REQ_CHECK, PURPOSE_REQUEST, RESULT_NO);
 
     expect(&it, MOVE_ASK_WHY, "a late run asks why its lock is lost");
     it.result.loss.is_in_grace = true;
@@ -191,7 +191,7 @@ static void test_table(void) {
 
         is_whole = is_whole && (it->script == LUA_ACQUIRE) == (row == REQ_ACQUIRE) &&
                    (!it->sets_lease || it->ack != ACK_NONE) &&
-                   (row > REQ_LIST || (it->does == ONLY_READS) == store_only_reads(row));
+                   (it->does == ONLY_READS) == (store_is_peek(row) || row == REQ_LIST);
     }
     check(is_whole, "each kind of request has a row, and each lease waits for the replicas");
 }
