@@ -1,6 +1,7 @@
 /* duration.c - reads and writes durations exactly, without floating point. */
 #include "base/duration.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -21,10 +22,6 @@ static const struct unit units[] = {
 };
 /* Formatting starts at DAYS: weeks are read, but never written. */
 enum { UNITS = sizeof units / sizeof *units, DAYS = 1, SECONDS = 4 };
-
-static bool is_digit(char c) {
-    return c >= '0' && c <= '9';
-}
 
 /* Adds the number written in `count` digits, times `unit_ms`, to *ms. */
 static bool add_integer_part(const char *digits, size_t count, int64_t unit_ms, int64_t *ms) {
@@ -62,11 +59,7 @@ static bool add_fraction(const char *digits, size_t count, int64_t unit_ms, int6
 }
 
 static size_t count_digits(const char *text) {
-    size_t count = 0;
-
-    while (is_digit(text[count]))
-        count++;
-    return count;
+    return strspn(text, "0123456789");
 }
 
 static bool equals_word(const char *word, const char *text, size_t length) {
@@ -132,7 +125,7 @@ bool duration_parse(const char *text, int64_t *ms) {
 }
 
 const char *duration_error_advice(const char *text, bool may_be_zero, const char *form) {
-    char zeroed[DURATION_TEXT_BYTES];
+    char zeroed[DURATION_TEXT_BYTES] = "";
     size_t used = 0;
     int64_t ms;
 
@@ -142,8 +135,8 @@ const char *duration_error_advice(const char *text, bool may_be_zero, const char
     /* Replace every number with 0 and parse again. If that succeeds, the syntax was right and a
      * value was too large or too precise. */
     for (text += *text == '-'; *text && used + 1 < sizeof zeroed; text++)
-        if (!is_digit(*text) || !is_digit(text[1]))
-            zeroed[used++] = is_digit(*text) ? '0' : *text;
+        if (!isdigit((unsigned char)*text) || !isdigit((unsigned char)text[1]))
+            zeroed[used++] = isdigit((unsigned char)*text) ? '0' : *text;
     zeroed[used] = '\0';
     if (*text || !duration_parse(zeroed, &ms))
         return form;

@@ -3,12 +3,9 @@
 
 #include <stdbool.h>
 #include <string.h>
+#include <sys/param.h>
 
 enum { MAX_WORD_BYTES = 31, MAX_DISTANCE = 2 };
-
-static unsigned min_unsigned(unsigned a, unsigned b) {
-    return a < b ? a : b;
-}
 
 /* Returns the optimal string alignment distance, an edit distance in which no letter is edited
  * twice. row[i][j] is the distance between the first i bytes of `a` and the first j bytes of
@@ -22,10 +19,10 @@ static unsigned edit_distance(const char *a, size_t a_length, const char *b, siz
                 row[i][j] = (unsigned)(i + j);
                 continue;
             }
-            row[i][j] = min_unsigned(min_unsigned(row[i - 1][j], row[i][j - 1]) + 1,
-                                     row[i - 1][j - 1] + (a[i - 1] != b[j - 1]));
+            row[i][j] = MIN(MIN(row[i - 1][j], row[i][j - 1]) + 1,
+                            row[i - 1][j - 1] + (a[i - 1] != b[j - 1]));
             if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1])
-                row[i][j] = min_unsigned(row[i][j], row[i - 2][j - 2] + 1);
+                row[i][j] = MIN(row[i][j], row[i - 2][j - 2] + 1);
         }
     return row[a_length][b_length];
 }
