@@ -35,8 +35,12 @@ enum outcome acquisition_release(struct acquisition *acq, enum outcome outcome,
         int status = outcome == STOPPED ? interrupt_status(&acq->interrupt, acq->plan.loop)
                      : outcome == HELD  ? EXIT_BUSY
                                         : (int)why->status;
+        /* --tries must tell this run from one whose command was stopped. */
+        const char *word = outcome == STOPPED && acq->plan.terms.tries
+                               ? "not-started"
+                               : log_outcome(outcome, status);
 
-        last_result_set_end(&acq->plan.job.result, log_outcome(outcome, status), status);
+        last_result_set_end(&acq->plan.job.result, word, status);
     }
     loop_catch_signals(acq->plan.loop, NULL, NULL,
                        &other); /* another signal must not abort the release */

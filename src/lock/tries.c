@@ -2,6 +2,7 @@
 #include "lock/tries.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "lock/last_result.h"
 #include "lock/ticks.h"
@@ -36,12 +37,21 @@ static bool is_present(const struct present *now, int64_t started_ms, const char
            holder.made_ms - began_ms <= JOB_AHEAD_MS;
 }
 
+/* A command that never started has done nothing that a further try would repeat. Only such a run
+ * records one of these outcomes: see acquisition_release(). */
+static bool is_try(const struct event *event) {
+    const char *outcome = event->of.outcome;
+
+    return event_is_failure(event) && strcmp(outcome, "not-started") != 0 &&
+           strcmp(outcome, "unreachable") != 0 && strcmp(outcome, "refused") != 0;
+}
+
 static unsigned count_failures(const struct present *now, const struct event *list,
                                unsigned count) {
     unsigned failures = 0;
 
     for (unsigned i = 0; i < count; i++)
-        failures += event_is_failure(&list[i]) && !event_is_disproved_death(&list[i], list, i) &&
+        failures += is_try(&list[i]) && !event_is_disproved_death(&list[i], list, i) &&
                     is_present(now, list[i].of.started_ms, list[i].of.who);
     return failures;
 }

@@ -119,6 +119,16 @@ waits_behind_other_run() {
     is_free "$K"
 }
 
+@test "with --tries, it uses no try if it is killed then" {
+    stop_before_command --tries 1 --once 1d "$K"
+    kill -KILL "${WAITER[A]}"
+    goes 137 A
+    until_true 30 is_free "$K"
+    not was_served A
+    is_so "$K" '.last_run.outcome == "not-started"'
+    gives 3 run --tries 1 --once 1d "$K" -c 'exit 3'
+}
+
 @test "with -l, it releases the later lock while it waits for the earlier one, and then holds both" {
     stop_before_command -l "$K-a" -l "$K-b"
     expire "$K-a"
