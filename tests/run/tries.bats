@@ -100,14 +100,39 @@ dies() {
 
 @test "ten failures count however many other events follow, until forget" {
     needs_history
-    for _ in {1..8}; do gives 3 run "$K" -c "$FAILS"; done
-    gives 127 run "$K" -- ./missing
+    for _ in {1..9}; do gives 3 run "$K" -c "$FAILS"; done
     gives 124 run --max-runtime 1ms "$K" -- sleep 300
     for _ in {1..21}; do "$VLOCK_BIN" run "$K" -- true; done
     gives 75 run --tries 10 --once 1d "$K" -- true
     says 'failed 10 times'
     gives 0 forget --yes "$K"
     gives 3 run --tries 1 --once 1d "$K" -c "$FAILS"
+}
+
+@test "a command that cannot start is a failure that uses no try, but a shell that cannot find it uses one" {
+    needs_history
+    touch not-executable
+    printf '#!/missing/shell\n' | install /dev/stdin no-shell
+    gives 127 run --tries 1 --once 1d "$K" -- ./missing
+    gives 126 run --tries 1 --once 1d "$K" -- ./not-executable
+    gives 127 run --latest --tries 1 --once 1d "$K" -- ./missing
+    gives 127 run --once 1d "$K" -- ./missing
+    vlock run --tries 1 --once 1d -l "$K.other" "$K" -- ./no-shell
+    ((status == 126 || status == 127))
+    "$VLOCK_BIN" history --failed --json "$K" | jq -e '[.events[].outcome] == [range(5) | "not-started"]'
+    gives 127 run --tries 1 --once 1d "$K" -c ./missing
+    gives 75 run --tries 1 --once 1d "$K" -- true
+    says 'failed 1 time in'
+}
+
+@test "with -E 0, a run without a try left says so on a terminal, unless it has -q" {
+    needs_history
+    gives 3 run --once 1d "$K" -c "$FAILS"
+    line='"$VLOCK_BIN" run -E 0 --tries 1 --once 1d'
+    observe script -qec "$line $K -- touch ran" /dev/null </dev/null
+    [[ $status == 0 && $output == *'failed 1 time in'* ]]
+    observe script -qec "$line -q $K -- touch ran" /dev/null </dev/null
+    [[ $status == 0 && -z $output && ! -e ran ]]
 }
 
 @test "each period has new tries, and list --late reports the job that has used them up" {
