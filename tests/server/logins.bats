@@ -164,6 +164,73 @@ log_in_by() {
     done
 }
 
+# withdraw_password_during_wait TTL: `acquire --keep-alive` waits for $K, as the process $ACQUIRE. It gets the lock
+# after the servers have changed to the password `second`, which leaves open connections alone.
+withdraw_password_during_wait() {
+    local port
+    echo first >token
+    for port in $(rig nodes); do rig on "$port" acl setuser app reset on '>first' '~*' '&*' +@all; done
+    K+=x
+    take -t 1h "$K"
+    background sleep 300
+    OWNER_PID=$!
+    background env VLOCK_USER=app "$LOGIN" "$VLOCK_BIN" acquire -t "$1" --keep-alive=$OWNER_PID --token-file "$K" "$K"
+    ACQUIRE=$!
+    until_true 30 waits_in_line "$K" 1
+    for port in $(rig nodes); do
+        rig on "$port" acl setuser app '>second' '<first'
+        rig on "$port" acl log reset
+    done
+    gives 0 release --token "$TOKEN" "$K"
+}
+
+# acquire waits only two seconds for the first word of its keeper, which a slow machine can miss.
+acquire_fails_at_login() {
+    local result=0
+    withdraw_password_during_wait 9s
+    wait "$ACQUIRE" || result=$?
+    [ $result != 77 ] || has_no_keeper || return
+    cat err
+    kill "$OWNER_PID"
+    end_keepers
+    [ $result = 77 ] && grep -q 'keeper cannot log in.*WRONGPASS' err
+}
+
+@test "acquire exits with 77 if the login of its keeper stays refused" {
+    unset VLOCK_CACERT
+    for topology in replicated sentinel cluster quorum; do
+        start_rig $topology
+        use_rig
+        for LOGIN in VLOCK_PASSWORD=first VLOCK_PASSWORD_FILE=token; do
+            [[ $topology$LOGIN != quorum*FILE* ]] || continue
+            acquire_fails_at_login || acquire_fails_at_login || acquire_fails_at_login
+        done
+        stop_rig
+    done
+}
+
+has_refused_login() {
+    local port
+    for port in $(rig nodes); do rig on "$port" acl log; done | grep -q auth
+}
+
+@test "acquire succeeds if its keeper gets the new password, or has no lease to renew" {
+    unset VLOCK_CACERT
+    LOGIN=VLOCK_PASSWORD_FILE=token
+    for case in replicated:10m replicated:none quorum:10m; do
+        start_rig "${case%:*}"
+        use_rig
+        withdraw_password_during_wait "${case#*:}"
+        if [ "${case#*:}" = none ]; then ends 0 "$ACQUIRE"; else until_true 30 has_refused_login; fi
+        update_password_file
+        [ "${case#*:}" = none ] || ends 0 "$ACQUIRE"
+        kill "$OWNER_PID"
+        await_keepers
+        is_free "$K"
+        stop_rig
+    done
+}
+
 rotate_password_and_kill_guard() {
     use_password_file
     supervised "$VLOCK_BIN" run --connect-timeout 30s -t 10m "$K" -- sh -c ': >there; exec sleep 300'
