@@ -5,6 +5,7 @@
 load ../lib/helpers
 load ../lib/queues
 load ../lib/holders
+load ../lib/releases
 
 BATS_TEST_NAME_PREFIX="$(store_of_this_file): "
 export BATS_TEST_NAME_PREFIX
@@ -209,6 +210,115 @@ has_no_key() { [ "$(cli exists "$K")" = 0 ]; }
     for _ in {1..20}; do "$VLOCK_BIN" run "$K" -- true; done
     gives 0 history --failed --json "$K"
     jq -e '[.events[] | .note, .outcome, .superseded] == ["stopped", "lost", false]' <<<"$output"
+}
+
+# failures_are JSON: the failures of $K are these [event, note, outcome, status], for its name and in a search.
+failures_are() {
+    local name
+    for name in "$K" "--match=$K"; do
+        gives 0 history --failed --json "$name"
+        [ -z "$stderr" ] || says 'held or paused now'
+        jq -e --argjson all "$1" '[.events[] | [.event, .note, .outcome, .status]] == $all and
+            all(.events[]; .superseded | not)' <<<"$output"
+    done
+}
+
+# preempt_after_timeout: the run `old` has exceeded --max-runtime, and still cleans up when `new` stops it.
+preempt_after_timeout() {
+    enter old --preempt --note old -t 1h --max-runtime 1ms --signal WINCH --kill-after 10m "$K"
+    until_true 30 grep -q max-runtime err.old
+    line_up new --preempt "$K"
+    rm hold.old
+    goes 79 old
+    leave new
+}
+
+# preempt_dead_run: the host of the run `old` crashes, and `new` stops that run before its lock expires.
+preempt_dead_run() {
+    local ttl=10m
+    on_server || ttl=2s # a local lease does not end while its holder lives
+    enter old --preempt --note old -t $ttl "$K"
+    stop_them old
+    line_up new --preempt "$K"
+}
+
+expire_dead_run() {
+    simulate_host_crash "${WAITER[old]}"
+    rm hold.old
+    ! on_server || cli pexpire "$K" 1
+}
+
+@test "a run that --preempt stops after its --max-runtime is a failure" {
+    preempt_after_timeout
+    failures_are '[["run", "old", "stopped", 124]]'
+    for _ in {1..20}; do "$VLOCK_BIN" run "$K" -- true; done
+    failures_are '[["run", "old", "stopped", 124]]'
+}
+
+@test "a run that --preempt stops has died if its lock then expires" {
+    preempt_dead_run
+    failures_are '[]'
+    expire_dead_run
+    gets_in new
+    failures_are '[["died", "old", null, null]]'
+    leave new
+    history_json_has "[.events[].event] == [\"run\", \"stop\", \"died\"] and .events[2].user == \$user"
+    for _ in {1..20}; do "$VLOCK_BIN" run "$K" -- true; done
+    failures_are '[["died", "old", null, null]]'
+}
+
+@test "that death shows, and uses a try, even if the newer run has given up" {
+    preempt_dead_run
+    kill "${WAITER[new]}"
+    goes 143 new
+    expire_dead_run
+    until_true 30 is_free "$K"
+    failures_are '[["died", "old", null, null]]'
+    gives 0 list --runs --openmetrics "$K"
+    [[ $output == *'vlock_last_failure_timestamp_seconds{'* ]]
+    gives 75 run --tries 1 --once 1d "$K" -- true
+    for _ in {1..21}; do "$VLOCK_BIN" run "$K" -- true; done
+    failures_are '[["died", "old", null, null]]'
+}
+
+@test "a superseded run that releases its lock is no failure, even if the newer run has given up" {
+    STUBBORN=1 enter old --preempt -t 1h --kill-after 10m "$K"
+    line_up new --preempt "$K"
+    kill "${WAITER[new]}"
+    goes 143 new
+    rm hold.old
+    goes 79 old
+    failures_are '[]'
+    gives 0 run --preempt "$K" -- true
+    failures_are '[]'
+}
+
+@test "the last release and this one read each other's history without a warning" {
+    use_release "$LAST"
+    preempt_after_timeout
+    rm served
+    preempt_dead_run
+    expire_dead_run
+    gets_in new
+    leave new
+    rm served
+    PROGRAM=$OLD STUBBORN=1 enter old --preempt -t 1h --kill-after 10m "$K"
+    line_up new --preempt "$K"
+    kill "${WAITER[new]}"
+    goes 143 new
+    rm hold.old
+    goes 79 old
+    gives 127 run --tries 3 --once 1d "$K" -- ./missing
+    for _ in {1..10}; do for program in "$OLD" "$VLOCK_BIN"; do "$program" run --preempt "$K" -- true; done; done
+    for program in "$OLD" "$VLOCK_BIN"; do
+        VLOCK_BIN=$program failures_are "[[\"run\", \"$(id -un): missing\", \"not-started\", 127],
+            [\"died\", \"old\", null, null], [\"run\", \"old\", \"stopped\", 124]]"
+        for view in history status 'list --runs' 'list --openmetrics'; do
+            # shellcheck disable=SC2086 # a command and its option
+            VLOCK_BIN=$program gives 0 $view "$K"
+            [ -z "$stderr" ]
+        done
+    done
 }
 
 @test "a search of all locks finds no failure while the last result is that of a superseded run" {

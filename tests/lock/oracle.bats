@@ -36,7 +36,7 @@ cases_were_covered() { jq -e '[.[$ARGS.positional[]] >= 5] | all' local.json --a
     cases_were_covered shares 'already done' superseded outranked preempted stop 'end stop' 'lost replies' \
         'stops of shares' 'stops of what is only kept' died forget 'equal serials' unused \
         unseen 'old failures' 'end of step' 'promote: done' 'remove: done' 'clear: done' \
-        'first tries' 'further tries' 'no try left'
+        'first tries' 'further tries' 'no try left' 'not started' 'preempted after a timeout' 'preempted and dead'
 }
 
 @test "random operations with pause, --during-pause, resume and --pause-unless-done match the oracle" {

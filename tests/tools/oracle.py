@@ -65,6 +65,16 @@ class ExpectedTime:
         return f"{self.reported or f'{self.earliest} or a little later'}"
 
 
+class LaterTime:
+    """Compares equal to any timestamp from `earliest` until now: a store may notice an expiry late."""
+
+    def __init__(self, earliest):
+        self.earliest = earliest
+
+    def __eq__(self, reported):
+        return self.earliest <= reported <= wall_ms() + 1
+
+
 class Client:
     """One attempt to acquire the lock, and its grant if it succeeds."""
 
@@ -197,11 +207,22 @@ class EventsModel:
         return event[self.KIND] == "died" or event[self.STEP] or event[self.OUTCOME] and (
             event[self.STATUS], event[self.OUTCOME]) != (0, "done")
 
+    def fail_superseded_run(self, client, kind, status=-1, outcome=""):
+        """The run's event stays in its place, if the store still has it."""
+        for event in self.reported[-EVENTS_KEPT:]:
+            if event[self.FENCE] == client.fence and event[self.SUPERSEDED]:
+                event[self.KIND], event[self.STATUS], event[self.OUTCOME] = kind, status, outcome
+                event[self.ENDED], event[self.SUPERSEDED] = LaterTime(event[self.ENDED].reported), 0
+
     def failures_in_period(self, options):
-        """No period begins or ends within an episode, and a failure also counts for each earlier period."""
+        """Counts the failures that use a try. No period begins or ends within an episode, and a failure also
+        counts for each earlier period."""
         if options.get("begins_ms", 0) > wall_ms():
             return 0
-        return sum(bool(self.is_failure(event)) for event in self.reported + self.deaths + self.new)
+        events = self.reported + self.new
+        older = [event for event in events[:-EVENTS_KEPT] if self.is_failure(event)][-FAILURES_KEPT:]
+        return sum(bool(self.is_failure(event)) and event[self.OUTCOME] != "not-started"
+                   for event in older + events[-EVENTS_KEPT:] + self.deaths)
 
     def compare(self, peek):
         noted = [death for got in peek["events"][::-1] for death in self.deaths if death[:3] == got[:3]]
@@ -740,9 +761,11 @@ class Episode:
 
     def record_random_result(self, client):
         """Records a random result in the model, and returns the request fields that record it in the store."""
-        status, outcome = self.rand.choice([(0, "done"), (0, "done"), (3, "done"), (0, "timeout")])
+        status, outcome = self.rand.choice([(0, "done"), (0, "done"), (3, "done"), (0, "timeout"),
+                                            (127, "not-started")])
         if self.rarely_fails and self.history.last:
             status, outcome = 0, "done"
+        self.coverage["not started"] += outcome == "not-started"
         self.history.record_result(client, status, outcome)
         once = {name: client.options.get(name)
                 for name in ("once_ms", "begins_ms", "ends_ms", "date", "is_hour", "when", "scheduled")}
@@ -796,6 +819,10 @@ class Episode:
         if earlier:
             self.trigger_hand_off()
         return True
+
+    def step_preempt(self):
+        """Among the other clients, two runs with --preempt would rarely meet."""
+        return all("preempts" in one.options and not one.stopped for one in self.model.holders) and self.step_latest()
 
     def mark_stopped(self, client, by):
         client.stopped, client.stopper = True, by
@@ -864,7 +891,11 @@ class Episode:
         self.send(client, "renew", "LOST", id=client.id, ttl_ms=HOUR_MS)
         self.send(client, "release", "LOST")  # without ends_stop, the lock stays marked as stopping
         self.compare()
-        answer = self.send(client, "release", "LOST", id=client.id, ends_stop=1, status=143, outcome="lost")
+        status, outcome = self.rand.choice([(143, "lost"), (124, "stopped")])
+        if status == 124 and client.stopper is not self.operator:
+            self.coverage["preempted after a timeout"] += 1
+            self.history.events.fail_superseded_run(client, "run", status, outcome)
+        answer = self.send(client, "release", "LOST", id=client.id, ends_stop=1, status=status, outcome=outcome)
         # The store must remember who stopped a run only for the last run.
         is_last = self.history.last and self.history.last[2] == client.fence
         expect(f"who has stopped {client}", (answer["stopped"], answer["holder"]),
@@ -872,6 +903,19 @@ class Episode:
         self.leave_armed_pause(client, "stops")
         self.remove_client(client)
         self.model.admit_waiters()
+        return True
+
+    def step_preempted_and_dead(self):
+        """The marker of a run that --preempt has stopped expires without a release."""
+        client = self.pick_client(self.model.holders, lambda one: one.stopped and one.stopper is not self.operator)
+        if not client:
+            return False
+        marker = self.store.ask(OPERATOR_CONNECTION, "peek")["holder"]
+        self.store.ask(OPERATOR_CONNECTION, "reset", token=marker, ttl_ms=1)
+        time.sleep(0.004)
+        self.history.events.fail_superseded_run(client, "died")
+        self.remove_client(client)
+        self.trigger_hand_off()
         return True
 
     # ---- steps for `vlock queue`
@@ -1000,13 +1044,13 @@ class Episode:
                    "former_holder": 2, "same_token": 1, "expiry": 3, "death": 3, "foreign": 5}
         if self.jobs:
             weights.update(latest=14, stop=4, end_stop=10, hold_for=5, forget=2, recover=6, unused=8, end_of_step=6,
-                           promote=6, remove=3, clear=1)
+                           promote=6, remove=3, clear=1, preempt=60, preempted_and_dead=12)
         if self.jobs == "pauses":
             weights.update(pauser=5, pause=12, pause_after_stop=15, during=25, resume=12, arrive=12, latest=6, expiry=7,
-                           stop=9, end_stop=15)
+                           stop=9, end_stop=15, preempt=0)
         if self.rarely_fails:
             weights.update({"break": 0}, stop=0, latest=0, expiry=0, forget=0, confirm=100, release=100,
-                           end_of_step=1)
+                           end_of_step=1, preempt=0)
         steps = 0
         while steps < STEPS_PER_EPISODE:
             step, = self.rand.choices(list(weights), list(weights.values()))

@@ -43,6 +43,9 @@ bool local_grant_has_result(const struct record *record);
  * as `died`. Call it only if the lock is free. */
 bool local_grant_expired_unreleased(const struct record *record);
 
+/* The same for a holder that --preempt has stopped, whose lease is that of its stop marker. */
+bool local_preempted_run_has_died(const struct record *record);
+
 /* Returns how many of the current holders have not recorded a result yet. */
 uint64_t local_count_grants_without_result(const struct local_txn *txn);
 

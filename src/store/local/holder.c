@@ -53,6 +53,11 @@ bool local_grant_expired_unreleased(const struct record *record) {
            !local_grant_has_result(record) && record->job_state.lapsed_fence != record->fence;
 }
 
+bool local_preempted_run_has_died(const struct record *record) {
+    return text_begins(record->token, STORE_STOP_MARKER) &&
+           record->job_state.preempted_fence == record->fence;
+}
+
 const struct share *local_find_share_by_fence(const struct local_txn *txn, uint64_t fence) {
     const struct shares *group = shares_has_group_marker(&txn->record) ? txn->store->shares : NULL;
 

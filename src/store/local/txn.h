@@ -72,7 +72,8 @@ struct local_txn {
 
     struct local_event *events; /* allocated; the oldest first */
     unsigned event_count;
-    unsigned ended; /* grants that have ended with an event, or without a command */
+    uint64_t expired_fence; /* of a run that --preempt had stopped, and that has died; or 0 */
+    unsigned ended;         /* grants that have ended with an event, or without a command */
 };
 
 /* Returns true if a pause is attached to the current grant: the holder runs while the lock is

@@ -48,8 +48,15 @@ local function lock_of(lock)
     return left and beyond > 0 and math.max(left - beyond, 1) or left or -2
   end
 
+  -- Call it before the key is replaced or deleted. A marker that ends in this way has not expired,
+  -- so its run has not died: see find_dead_superseded_run() in events.lua.
+  function lock.note_end_of_stop()
+    if lock.is_marked(STOP) then lock.keys.write(try, 'HDEL', 'unreleased') end
+  end
+
   -- Without `ms`, the expiry stays. Without a value, the lock is free.
   function lock.put(value, ms)
+    lock.note_end_of_stop()
     if not value then
       call('DEL', name)
     elseif ms then
