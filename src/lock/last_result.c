@@ -172,9 +172,6 @@ static void print_missing_result(const struct line_printer *t, const struct last
                    is_pause        ? "has let its lease expire"
                    : history->died ? "has died"
                                    : "was no 'vlock run', or its command released the lock");
-    /* The manual promises this line to scripts. On a terminal, the line above says enough. */
-    if (history->stale && history->has_run && !history->died && !t->zone)
-        print_line(t, "no death", "that holder has ended normally");
     if (!history->died)
         return;
     holder_format_name(who, sizeof who, history->dead);

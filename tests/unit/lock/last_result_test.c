@@ -8,26 +8,23 @@
 #define NO_RUN "was no 'vlock run', or its command released the lock"
 
 static char no_result[200];
-static bool has_no_death;
+static unsigned lines;
 
 static void note_line(void *arg, const char *label, const char *text) {
     (void)arg;
     if (strcmp(label, "no result") == 0)
         snprintf(no_result, sizeof no_result, "%s", text);
-    has_no_death = has_no_death || strcmp(label, "no death") == 0;
+    lines++;
 }
 
 int main(void) {
     static const struct {
-        bool on_terminal, has_run, stale, died, has_no_death;
+        bool on_terminal, has_run, stale, died;
         const char *no_result;
     } rows[] = {{.has_run = true, .no_result = ""},
                 {.stale = true, .no_result = "from the last holder: it " NO_RUN},
                 {.stale = true, .died = true, .no_result = "from the last holder: it has died"},
-                {.has_run = true,
-                 .stale = true,
-                 .has_no_death = true,
-                 .no_result = "from a later holder: it " NO_RUN},
+                {.has_run = true, .stale = true, .no_result = "from a later holder: it " NO_RUN},
                 {.on_terminal = true,
                  .has_run = true,
                  .stale = true,
@@ -44,11 +41,12 @@ int main(void) {
                                             .last.outcome = "ok"};
 
         *no_result = '\0';
-        has_no_death = false;
+        lines = 0;
         last_result_print(&history, false, rows[i].on_terminal, note_line, NULL);
-        check(strcmp(no_result, rows[i].no_result) == 0 && has_no_death == rows[i].has_no_death,
-              "%s gets \"%s\", %s 'no death'", rows[i].on_terminal ? "a terminal" : "a script",
-              rows[i].no_result, rows[i].has_no_death ? "and" : "without");
+        check(strcmp(no_result, rows[i].no_result) == 0 &&
+                  lines == (unsigned)(rows[i].has_run + rows[i].stale + rows[i].died),
+              "%s gets \"%s\", and a line for each fact",
+              rows[i].on_terminal ? "a terminal" : "a script", rows[i].no_result);
     }
     return check_done();
 }
