@@ -35,7 +35,7 @@ struct scanned_lock {
     struct table_entry by_key;
     struct packed *answer;  /* the lock's state; NULL if it could not be read, or not in time */
     struct packed *history; /* the last result; NULL: not requested */
-    int64_t failure_ms;     /* with `failures`: when the last failure began; 0: none is known */
+    int64_t failure_ms;     /* with `failures`: when the last failure ended; 0: none is known */
     int64_t rank;           /* a sort key that the caller may set */
     unsigned stopping;      /* how many of its holders are being stopped */
     bool string;            /* found only by the scan for string keys, so it may not be a lock */

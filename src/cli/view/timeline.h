@@ -41,8 +41,10 @@ struct timeline {
 bool timeline_add_lock(struct timeline *timeline, const char *name, const struct events *events,
                        const struct last_result *history);
 
-/* Returns when the last failure of a lock began, or 0. That is a row of `history --failed`, or a
- * holder with a failed step, which gets its row only when it ends. */
+/* Returns when the last failure of a lock ended, or 0. That is a row of `history --failed`, or a
+ * holder with a failed step, which gets its row only when it ends. If the store knows no end, as of
+ * a death that it has not recorded yet, the start counts: the present time would be a new failure
+ * at each call. */
 int64_t timeline_last_failure_ms(const struct events *events, const struct last_result *history);
 
 /* Sorts the rows of all locks by their start, the newest first. */
