@@ -241,13 +241,14 @@ static enum outcome read_late_option(struct list_command *f, struct error *why) 
 
 static enum outcome scan_locks(struct list_command *f, struct error *why) {
     const struct options *options = f->survey.ctx.options;
-    bool needs_runs = f->late.enabled || options->value[OPT_RUNS] || options->value[OPT_JSON] ||
-                      options->value[OPT_OPENMETRICS];
+    bool of_runs = f->late.enabled || options->value[OPT_RUNS];
+    bool is_data = options->value[OPT_JSON] || options->value[OPT_OPENMETRICS];
 
     f->survey.scan =
         (struct lock_scan){.pattern = options->operand_count ? options->operands[0] : "*",
                            .strings = options->value[OPT_FOREIGN] != NULL,
-                           .histories = needs_runs,
+                           .histories = of_runs || is_data,
+                           .releases = of_runs && !is_data && !options->value[OPT_PLAIN_NAMES],
                            .failures = options->value[OPT_OPENMETRICS] != NULL};
     return survey_run(&f->survey, why);
 }

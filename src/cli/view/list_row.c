@@ -224,6 +224,15 @@ static void fill_last_run_cells(struct row *row, const struct last_result *histo
     snprintf(row->cell[SKIPS], CELL_BYTES, "%llu", (unsigned long long)history->skips);
 }
 
+static void fill_release_cells(struct row *row, const struct event *release) {
+    set_host_and_note_from_token(row, release->of.who);
+    set_age_cell(row, STARTED, release->of.started_ms);
+    set_duration_cell(row, TOOK, true, release->of.duration_ms);
+    timeline_format_result(row->cell[RESULT], release);
+    *row->remark = '\0';
+    row->red_column = event_is_failure(release) ? RESULT : COLUMNS;
+}
+
 static void fill_dead_holder_cells(struct row *row, const struct last_result *history) {
     set_host_and_note_from_token(row, history->dead);
     set_age_cell(row, STARTED, history->died_since_ms);
@@ -249,11 +258,13 @@ static void fill_failed_step_cells(struct row *row, const struct last_result *hi
 }
 
 /* Shows the current holder in HOST and NOTE. If the last run failed on another host, a remark names
- * that host, so that the failure is not attributed to the current holder. */
+ * that host, so that the failure is not attributed to the current holder. `ended` is the holder of
+ * the last run or release. */
 static void set_host_and_note_to_current_holder(struct row *row, const struct answer *answer,
-                                                const struct last_result *history) {
+                                                const struct last_result *history,
+                                                const char *ended) {
     const struct failed_step *step = last_result_failed_step(history);
-    const char *last = step ? step->who : history->died ? history->dead : history->last.who;
+    const char *last = step ? step->who : history->died ? history->dead : ended;
     struct token_holder holder = {.pid = 0}, former = {.pid = 0};
 
     token_read(holder_display_token(answer), &holder);
@@ -273,6 +284,8 @@ static void fill_runs_row(struct row *row, const struct answer *answer,
     bool stopping = lock->stopping && lock->stopping >= answer->holding;
     bool paused = pause_read(answer->holder, NULL) != PAUSE_NONE;
     struct last_result history;
+    const char *ended = history.last.who;
+    struct event release;
 
     set_cell(row, STATE,
              stopping         ? "stopping"
@@ -281,6 +294,10 @@ static void fill_runs_row(struct row *row, const struct answer *answer,
                               : "free");
     fill_last_run_cells(row, last_result_unpack(lock->history, &history));
     set_age_cell(row, DUE, history.due_ms);
+    if (lock->release.event && !last_result_failed_step(&history)) {
+        fill_release_cells(row, timeline_unpack(&lock->release, &release));
+        ended = release.of.who;
+    }
     if (history.died)
         fill_dead_holder_cells(row, &history);
     if (last_result_failed_step(&history))
@@ -289,7 +306,7 @@ static void fill_runs_row(struct row *row, const struct answer *answer,
      * already has its host and the reason for the stop. */
     if (answer->ttl_ms && !paused && row->form != ROW_PLAIN &&
         !(answer->grant.stopping && history.has_run && history.last.fence == answer->fence))
-        set_host_and_note_to_current_holder(row, answer, &history);
+        set_host_and_note_to_current_holder(row, answer, &history, ended);
     add_stopping_remark(row, answer, lock->stopping);
     if (late && last_result_is_due_despite_success(&history))
         append_remark(row, "(a run without --once does not count)");

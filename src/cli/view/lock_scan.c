@@ -9,7 +9,6 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "cli/view/timeline.h"
 #include "lock/last_result.h"
 #include "lock/lock_poll.h"
 #include "lock/report.h"
@@ -358,8 +357,11 @@ static void request_lock_state(struct scan_state *s, struct peek_request *peek,
 
     if (s->scan->on_events)
         request = (struct request){.kind = REQ_PEEK, .peek.history = &peek->history};
-    if (s->scan->on_events || s->scan->failures) {
+    if (s->scan->on_events || s->scan->failures || s->scan->releases) {
         events_clear(&peek->events);
+        peek->events.need = s->scan->failures   ? NEED_LAST_FAILURE
+                            : s->scan->releases ? NEED_LAST_END
+                                                : NEED_ALL_EVENTS;
         peek->events.only_if_failed = s->scan->only_failed || s->scan->failures;
         request.peek.events = &peek->events;
     }
@@ -426,6 +428,9 @@ static bool on_lock_state_reply(struct scan_state *s, struct peek_request *peek,
         lock_found->history = last_result_pack(&peek->history);
     if (s->scan->failures)
         lock_found->failure_ms = timeline_last_failure_ms(&peek->events, &peek->history);
+    if (s->scan->releases &&
+        !timeline_find_last_release(&peek->events, &peek->history, &lock_found->release))
+        s->no_memory = true;
     s->no_memory =
         s->no_memory || !lock_found->answer || (s->scan->histories && !lock_found->history);
     return true;
@@ -553,6 +558,7 @@ enum outcome lock_scan_run(struct lock_scan *scan, struct error *why) {
 void scanned_lock_free(struct scanned_lock *lock) {
     free(lock->answer);
     free(lock->history);
+    free(lock->release.event);
     free(lock);
 }
 

@@ -26,6 +26,7 @@
 #include "base/loop.h"
 #include "base/outcome.h"
 #include "base/table.h"
+#include "cli/view/timeline.h"
 #include "conf/address/address.h"
 #include "conf/connect.h"
 #include "lock/holder.h"
@@ -39,6 +40,7 @@ struct scanned_lock {
     int64_t rank;           /* a sort key that the caller may set */
     unsigned stopping;      /* how many of its holders are being stopped */
     bool string;            /* found only by the scan for string keys, so it may not be a lock */
+    struct timeline_row release; /* with `releases`: see timeline_find_last_release() */
     char key[];
 };
 
@@ -53,6 +55,7 @@ struct lock_scan {
     bool strings;     /* also find all matching string keys, as other clients' locks are strings */
     bool histories;   /* also read the last result of each lock */
     bool failures;    /* with `histories`: also find the last failure of each lock */
+    bool releases;    /* with `histories`, instead of that: also find its last release */
     bool only_failed; /* with `on_events`: see `only_if_failed` in struct events */
     bool only_names;  /* only collect the keys: read no lock's state, and call neither callback */
     int64_t deadline_ms; /* if not 0: retry through an outage, but only until this time */

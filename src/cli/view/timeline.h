@@ -12,6 +12,7 @@
 #include <stdio.h>
 
 #include "base/packed.h"
+#include "lock/last_result.h"
 #include "lock/token.h"
 #include "store/events.h"
 
@@ -47,6 +48,12 @@ bool timeline_add_lock(struct timeline *timeline, const char *name, const struct
  * at each call. */
 int64_t timeline_last_failure_ms(const struct events *events, const struct last_result *history);
 
+/* If the last result is stale, and the last grant that has ended is known to be a released
+ * `vlock acquire`, sets out->event to its event, which the caller frees. Returns false if out of
+ * memory. */
+bool timeline_find_last_release(const struct events *events, const struct last_result *history,
+                                struct timeline_row *out);
+
 /* Sorts the rows of all locks by their start, the newest first. */
 void timeline_sort(struct timeline *timeline);
 
@@ -58,6 +65,9 @@ const struct event *timeline_unpack(const struct timeline_row *row, struct event
 /* Returns true if the event's duration is known. A run without an outcome has none: its command
  * continued without the lock for an unknown time. */
 bool timeline_has_duration(const struct event *event);
+
+/* Writes how the event's grant has ended, as in "exit 3" or "released"; or "-". */
+void timeline_format_result(char text[LAST_RESULT_STEP_BYTES], const struct event *event);
 
 /* Returns the host, PID and note of the process that caused `event`. For a pause, the note is the
  * pause's reason, and the PID is 0. */

@@ -10,7 +10,6 @@
 #include "cli/view/text_wrap.h"
 #include "cli/view/timeline.h"
 #include "lock/holder.h"
-#include "lock/last_result.h"
 
 enum { TIME, EVENT, HOST, USER, TOOK, RESULT, FENCE, NOTE, COLUMNS };
 enum {
@@ -38,21 +37,6 @@ struct table_view {
     struct cells block[BLOCK_ROWS];
 };
 
-static void format_result(char text[CELL_BYTES], const struct event *event) {
-    char end[LAST_RESULT_END_BYTES] = "";
-
-    if (event->is_superseded)
-        stpcpy(end, "superseded");
-    else if (*event->of.outcome)
-        last_result_format_end(end, &event->of);
-    else if (event->kind == EVENT_ACQUIRE)
-        stpcpy(end, event->is_by_keeper && !event->step_status ? "released at exit" : "released");
-    if (event->step_status)
-        last_result_format_step(text, end, event->step_status);
-    else
-        stpcpy(text, *end ? end : "-");
-}
-
 /* Formats `event` into `cells`. With `is_brief`, the time has no year and no seconds. */
 static void fill_cells(struct cells *cells, const struct event *event, bool is_brief) {
     const struct token_holder actor = timeline_actor(event);
@@ -70,7 +54,7 @@ static void fill_cells(struct cells *cells, const struct event *event, bool is_b
     text_printable(cells->of[NOTE], CELL_BYTES, actor.note);
     if (timeline_has_duration(event))
         duration_format_rounded(cells->of[TOOK], event->of.duration_ms);
-    format_result(cells->of[RESULT], event);
+    timeline_format_result(cells->of[RESULT], event);
     if (event->of.fence)
         text_format_decimal(cells->of[FENCE], event->of.fence);
 }
