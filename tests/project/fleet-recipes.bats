@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The recipes that all hosts start at once: a migration, and a rolling reboot. cron-recipes.bats has the cron jobs.
+# The recipes that all hosts start at once: a migration, a reboot and a rollout. cron-recipes.bats has the cron jobs.
 # shellcheck disable=SC2016 # the scripts expand their own variables
 # bats file_tags=once
 
@@ -153,4 +153,33 @@ boots() {
     ends 0 $!
     boots web2
     logged web1 web2
+}
+
+@test "a rollout restarts five hosts at a time, halts at the first failure, and goes on after the advised resume" {
+    with_programs
+    recipe 'A rollout that halts at the first failure' >rollout
+    install /dev/stdin bin/restart-app <<'SH'
+#!/bin/sh
+echo "$HOST" >>log
+until [ -e "go$HOST" ]; do sleep 0.05; done
+[ "$HOST" != 1 ]
+SH
+    for host in {1..8}; do
+        HOST=$host sh rollout 2>"err$host" 3>&- &
+        pids[host]=$!
+        ((host > 5)) || until_true 30 grep -qsx "$host" log
+    done
+    until_true 30 shows rollout '.waiting == 3'
+    touch go1
+    ends 1 "${pids[1]}"
+    not grep 'never seen' err1
+    for host in {6..8}; do ends 75 "${pids[host]}"; done
+    touch go{2..6}
+    for host in {2..5}; do ends 0 "${pids[host]}"; done
+    [ "$(xargs <log)" = '1 2 3 4 5' ]
+    gives 0 status rollout-halt
+    [[ $output == *"$HOSTNAME"* ]]
+    sh -c "$(inline_code docs/services.md 'A rollout that halts at the first failure' 'vlock resume.*')"
+    HOST=6 sh rollout
+    grep -x 6 log
 }
