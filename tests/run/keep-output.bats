@@ -222,7 +222,9 @@ curl -d user=ann&password=k7&Qz9 https://a/?b|curl -d user=ann&password=***
 https://a/?b=1 --password=k7&Qz9|https://a/?b=1 --password=***
 https://a/b;password=k7&Qz9|https://a/b;password=***
 why?password=k7&Qz9|why?password=***
-pg://db/x?user=ann&password=two words&ssl=1 is down|pg://db/x?user=ann&password=***&ssl=1 is down
+pg://db/x?user=ann&password=s3cret&ssl=1 is down|pg://db/x?user=ann&password=***&ssl=1 is down
+pg://db/x?user=ann&password='k7&Qz9' is down|pg://db/x?user=ann&password=***
+https://a/?password=s3cret --password=k7&Qz9|https://a/?password=***
 pg://db/x?password=a1b2&sslpassword=c3d4 e|pg://db/x?password=***&sslpassword=***
 ROWS
 }

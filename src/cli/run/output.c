@@ -74,13 +74,20 @@ static bool is_in_query(const char *text, const char *at) {
     return host && memchr(host, '?', (size_t)(at - host));
 }
 
+/* An '&' ends a value only in the query of a URL, and only within the same word and quotes. */
+static size_t value_length(const char *text, const char *value) {
+    size_t length = strcspn(value, "&'\"" SPACES);
+
+    return value[length] == '&' && is_in_query(text, value) ? length : strcspn(value, "\n");
+}
+
 /* A login without a ':' may be a password, too. A password after a ':' reaches up to the last '@'
  * of the word, because people do not encode passwords. That may cover the word `password=`, so
  * those values are masked first. */
 static void mask_url_passwords(char *text) {
     for (char *at = text; (at = strcasestr(at, "password="));) {
         at += strlen("password=");
-        at = replace(at, strcspn(at, is_in_query(text, at) ? "&\n" : "\n"), MASK);
+        at = replace(at, value_length(text, at), MASK);
     }
     for (char *at = text; (at = strstr(at, "://"));) {
         char *end, *colon;
