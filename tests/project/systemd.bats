@@ -38,7 +38,7 @@ start_journal() {
 # logged TAG: prints the priority and the text of each line that the journal has with this identifier.
 logged() { in_systemd_namespaces journalctl -o json -t "$1" | jq -r '"\(.PRIORITY) \(.MESSAGE)"'; }
 
-@test "with --keep-output, the history has a failed unit's last lines, and the journal is as without it" {
+@test "with --keep-output, the history has the last lines of a hardened unit, and the journal is as without it" {
     start_systemd
     start_journal
     write_program job 'seq 500' '[ "$(stat -Lc %d:%i /proc/self/fd/2)" != "$JOURNAL_STREAM" ] || printf "<3>" >&2' \
@@ -48,6 +48,7 @@ logged() { in_systemd_namespaces journalctl -o json -t "$1" | jq -r '"\(.PRIORIT
         for keep in no yes; do
             mkdir "units/$user-$keep.service.d"
             printf '%s\n' '[Service]' Type=oneshot User=$user "Environment=VLOCK_KEEP_OUTPUT=$keep" \
+                SystemCallFilter=@system-service 'SystemCallFilter=~@privileged @resources' \
                 "SyslogIdentifier=$user-$keep" "ExecStart=/usr/local/sbin/vlock run $user -- job" >"units/$user-$keep.service"
             printf '%s\n' '[Service]' StandardOutput=journal >"units/$user-$keep.service.d/z.conf"
             not user_systemctl start $user-$keep

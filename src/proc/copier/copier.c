@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/file.h"
 #include "proc/copier/internal.h"
 
 enum {
@@ -69,18 +70,37 @@ static bool open_input_for_socket(int ends[2]) {
     return open_pipe(ends, LARGEST_PIPE_BYTES);
 }
 
+/* The same users can then open /dev/stderr. A hardened service is killed for any call of fchown(2),
+ * so that call is made only where it has an effect. */
+static void copy_owner(int input, const struct stat *real) {
+    fchmod(input, real->st_mode & ALLPERMS);
+    if (geteuid() == 0 && (real->st_uid != 0 || real->st_gid != getegid()))
+        (void)!fchown(input, real->st_uid, real->st_gid);
+}
+
+static bool is_unnamed(int fd) {
+    char path[FILE_FD_PATH_BYTES], first;
+
+    file_fd_path(path, fd);
+    return readlink(path, &first, 1) == 1 && first != '/';
+}
+
 /* Leaves out a stream that is also stdin, as under inetd, a socket for datagrams, and a named FIFO,
- * whose reader may come back. A FIFO is on another device than a pipe. */
+ * whose reader may come back. */
 static bool open_input(struct copier *copier, int ends[2]) {
     const struct stat *real = &copier->real;
 
     if (fstat(STDERR_FILENO, &copier->real) != 0 || is_same_stream(STDIN_FILENO, real))
         return false;
-    if (S_ISFIFO(real->st_mode))
-        return open_pipe(ends, fcntl(STDERR_FILENO, F_GETPIPE_SZ)) &&
-               fstat(ends[1], &copier->own) == 0 && copier->own.st_dev == real->st_dev;
-    return socket_option(STDERR_FILENO, SO_TYPE) == SOCK_STREAM && open_input_for_socket(ends) &&
-           fstat(ends[1], &copier->own) == 0;
+    if (S_ISFIFO(real->st_mode)) {
+        if (!is_unnamed(STDERR_FILENO) || !open_pipe(ends, fcntl(STDERR_FILENO, F_GETPIPE_SZ)))
+            return false;
+        copy_owner(ends[1], real);
+    } else if (socket_option(STDERR_FILENO, SO_TYPE) != SOCK_STREAM ||
+               !open_input_for_socket(ends)) {
+        return false;
+    }
+    return fstat(ends[1], &copier->own) == 0;
 }
 
 static pid_t fork_copier(int from, int link, struct copier_shared *shared,
@@ -109,9 +129,6 @@ void copier_start(struct copier *copier, const struct title *title) {
                                MAP_SHARED | MAP_ANONYMOUS, -1, 0)) != MAP_FAILED)
         pid = fork_copier(input[0], link[0], copier->shared, title);
     if (pid > 0) {
-        /* The same users can then open /dev/stderr. */
-        (void)!fchown(input[1], copier->real.st_uid, copier->real.st_gid);
-        fchmod(input[1], copier->real.st_mode & ALLPERMS);
         copier->pid = pid;
         copier->input = input[1];
         copier->link = link[1];
