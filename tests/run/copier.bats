@@ -169,13 +169,11 @@ C
 # --- a reader that is behind -------------------------------------------------------------------
 
 # bats test_tags=asan
-@test "a job that has ended keeps its lock until its output is read, so the next holder's lines come after it" {
+@test "a job that has ended keeps its lock until a slow reader has its output, so the next holder's lines come after it" {
     start_behind slow sh -c '"$VLOCK_BIN" run "$K" -c "$0; : >ended" & until [ -e ended ]; do sleep 0.05; done
         "$VLOCK_BIN" run -q "$K" -c "echo next"; wait' "$FILLS"
-    has_waiter_or_has_ended() { gives 0 status --json "$K" && jq -e '.waiters > 0' <<<"$output" || [ -e status ]; }
-    until_true 30 test -e ended
-    until_true 30 has_waiter_or_has_ended
-    [ ! -e status ]
+    # That takes more than 10 s, and frees no page of the pipe.
+    until_true 30 has log $'\n900\n'
     read_the_rest
     cmp log <($FILLS && echo next)
 }

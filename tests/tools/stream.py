@@ -6,7 +6,7 @@ KIND  pipe      of 64 KiB
       journal   the same as systemd makes it: only for writing, as large as we may, and named by JOURNAL_STREAM
       inetd     a stream socket that is also stdin
       datagram  a socket for datagrams, which is read only when CMD has ended
-PACE  prompt, slow (4 KiB a second) or stalled (nothing). Once ./hurry exists, the reader is prompt.
+PACE  prompt, slow (256 bytes a second) or stalled (nothing). Once ./hurry exists, the reader is prompt.
 
 Writes the PID of CMD to ./pid, and its status to ./status. Ends when nothing can write to the stream any more.
 """
@@ -45,10 +45,12 @@ def publish(name: str, number: int) -> None:
     os.rename(f"{name}.new", name)
 
 
-def wait_for_turn(pace: str) -> None:
-    until = time.monotonic() + {"prompt": 0, "slow": 1, "stalled": float("inf")}[pace]
+def wait_for_turn(pace: str) -> int:
+    """Returns how many bytes to read."""
+    until = time.monotonic() + {"prompt": 0, "slow": 0.25, "stalled": float("inf")}[pace]
     while time.monotonic() < until and not os.path.exists("hurry"):
         time.sleep(0.05)
+    return 4096 if pace == "prompt" or os.path.exists("hurry") else 64
 
 
 def main() -> None:
@@ -65,10 +67,8 @@ def main() -> None:
         os.set_blocking(ours, False)
     with open("log", "wb", buffering=0) as log:
         try:
-            wait_for_turn(pace)
-            while data := os.read(ours, 4096):
+            while data := os.read(ours, wait_for_turn(pace)):
                 log.write(data)
-                wait_for_turn(pace)
         except BlockingIOError:
             pass
 

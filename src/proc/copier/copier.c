@@ -215,6 +215,10 @@ int64_t copier_stalled_since_ms(const struct copier *copier) {
     return since_ms ? since_ms : clock_now_ms(); /* the answer is on its way */
 }
 
+bool copier_is_behind(const struct copier *copier) {
+    return copier->shared->is_behind;
+}
+
 char *copier_tail(const struct copier *copier) {
     return copier->shared->tail;
 }

@@ -11,6 +11,7 @@
 
 struct copier_shared {
     _Atomic int64_t stalled_since_ms; /* see copier_stalled_since_ms(); 0 while nobody waits */
+    _Atomic bool is_behind;           /* see copier_is_behind() */
     _Atomic bool has_exited;
     char tail[TAIL_BYTES + 1];
 };

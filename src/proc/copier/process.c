@@ -19,6 +19,7 @@
 enum {
     SHIFT_BYTES = 8 * TAIL_BYTES, /* the buffer drops all but its tail when it has this much */
     SOCKET_PIECE_BYTES = 32768,   /* a Unix socket takes this much in one piece */
+    WATCH_MS = 200,               /* how often to look for the progress of a slow reader */
     /* Less is not worth tee(2). That call also fills a whole page of the reader's pipe with each
      * short write, so a pipe that is read only after the run would be full too early. */
     BULK_BYTES = 4 * PIPE_BUF
@@ -29,6 +30,7 @@ struct copy {
     bool is_socket;     /* `to` is a socket; otherwise it is a pipe, and so is `from` */
     bool is_full;       /* `to` had no room for the input, which is still in `from` */
     int awaited;        /* COPIER_DELIVERY or COPIER_END until it is answered; or 0 */
+    int unread;         /* what `to` held when we last looked */
     struct copier_shared *shared;
     /* The buffer has `room` bytes. Those before `sent` were passed on, and those up to `end` are
      * still to be. */
@@ -152,9 +154,19 @@ static void write_buffer(struct copy *c) {
         if (written <= 0)
             return;
         c->sent += (size_t)written;
-        if (c->awaited)
-            c->shared->stalled_since_ms = clock_now_ms();
     }
+}
+
+/* poll(2) reports a pipe only once a whole page is free, and a socket once it is nearly empty. A
+ * slow reader needs minutes for that, so this looks at how much the stream holds. */
+static void note_progress(struct copy *c, bool has_written) {
+    int unread = 0;
+
+    ioctl(c->to, c->is_socket ? TIOCOUTQ : FIONREAD, &unread);
+    if (has_written || (c->shared->is_behind && unread != c->unread))
+        c->shared->stalled_since_ms = clock_now_ms();
+    c->unread = unread;
+    c->shared->is_behind = true;
 }
 
 /* ---- requests ---- */
@@ -211,17 +223,21 @@ static void wait_and_copy(struct copy *c) {
                               [TO] = {.fd = c->to, .events = is_behind ? POLLOUT : 0},
                               [LINK] = {.fd = c->awaited == COPIER_END ? -1 : c->link,
                                         .events = POLLIN}};
+    size_t sent;
 
-    poll(fds, FDS, -1);
+    poll(fds, FDS, c->awaited ? WATCH_MS : -1);
     if (fds[TO].revents & (POLLERR | POLLHUP))
         lose_reader(c);
     else if (fds[FROM].revents || (fds[TO].revents && c->is_full))
         take_input(c);
     if (fds[LINK].revents)
         take_request(c);
+    sent = c->sent;
     write_buffer(c);
     if (c->awaited && c->sent == c->end)
         end_wait(c);
+    else if (c->awaited)
+        note_progress(c, c->sent > sent);
 }
 
 void copier_process_main(int from, int link, struct copier_shared *shared) {
