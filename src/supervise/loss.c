@@ -46,7 +46,7 @@ static void start_on_lost_hook(struct supervised *s, const char *name, const str
 
     tree_remove_tag(s->tree);
     /* After a long wait, another process may have the pid. */
-    if (!s->background.since_ms)
+    if (!s->background.since_ms && !s->awaits_delivery)
         snprintf(pid, sizeof pid, "%ld", (long)s->child.pid);
     snprintf(text, sizeof text, "%s%s%s", several ? name : "", several ? ": " : "", lost->text);
     if (setenv("VLOCK_LOST", text, 1) == 0 && setenv("VLOCK_PID", pid, 1) == 0)
@@ -70,10 +70,12 @@ void loss_apply(struct supervised *s, const struct messages *messages, int64_t k
 
     s->lease = LEASE_LOST;
     watchdog_update(s);
-    if (s->awaits_delivery) { /* as if the release had found the loss: nothing is stopped */
+    if (s->awaits_delivery) { /* the job is over, so there is nothing to stop */
         error_set(&error, LOST, EXIT_NOT_OWNED, "%s: the command's output had not been read yet",
                   s->loss.why.text);
         message_error(messages, &error);
+        if (s->options->on_lost == LOST_EXEC && first)
+            start_on_lost_hook(s, messages->name, &s->loss.why);
         return;
     }
     /* There is no time to ask a daemon that uses our lock to stop by itself. */

@@ -40,6 +40,14 @@ await_end_of_job() {
     until_true 30 test -e ended
     until_true 30 not pgrep -P "$(helper lock-guard)"
     until_true 30 state_is "$(helper lock-guard)" S
+    until_true 30 state_is "$(helper lock-copier)" S
+}
+
+# frees_lock_before_reader: the lock is free before the slow reader has made room for the rest. Then reads all.
+frees_lock_before_reader() {
+    gives 0 wait -w 5m "$K"
+    (($(wc -c <log) < 40000))
+    read_the_rest
 }
 
 # kept_ends_with TEXT: so does the output of the newest run in the history.
@@ -202,22 +210,30 @@ C
 }
 
 # bats test_tags=asan
-@test "TERM, or the death of vlock or its guard, ends the wait for the reader, and loses no line and no result" {
-    for end in 'TERM vlock' 'KILL vlock' 'KILL lock-guard'; do
+@test "a signal cancels a run that waits for its reader, the death of vlock or its guard keeps the result, and no line is lost" {
+    for end in 'INT vlock stopped 130' 'TERM vlock stopped 143' 'KILL vlock done 3' 'KILL lock-guard done 3'; do
+        read -r signal process outcome code <<<"$end"
         start_behind slow "$VLOCK_BIN" run "$K" -c "$FILLS; : >ended; exit 3"
         await_end_of_job
-        if [ "${end#* }" = vlock ]; then kill "-${end% *}" "$(<pid)"; else kill -KILL "$(helper lock-guard)"; fi
-        gives 0 wait -w 5m "$K"
-        [ "$(tail -n 1 log)" != 20000 ]
-        read_the_rest
+        if [ "$process" = vlock ]; then kill "-$signal" "$(<pid)"; else kill -KILL "$(helper lock-guard)"; fi
+        frees_lock_before_reader
+        [ "$signal" = KILL ] || ended_with $((128 - code)) # of that signal, so that a script ends too
         cmp <(grep -v vlock: log) <($FILLS)
         gives 0 history --json "$K"
-        jq -e '.events[0] | .outcome == "done" and .status == 3' <<<"$output"
+        jq -e ".events[0] | .outcome == \"$outcome\" and .status == $code" <<<"$output"
     done
 }
 
-@test "a lock that is broken before the output is read is a loss, and stops no daemon" {
-    start_behind slow "$VLOCK_BIN" run "$K" -c \
+@test "--max-runtime also ends the wait for the reader, as a failure" {
+    start_behind slow "$VLOCK_BIN" run --max-runtime 10s "$K" -c "$FILLS; : >ended"
+    await_end_of_job
+    frees_lock_before_reader
+    ended_with 124
+    has log 'stopped after 10s'
+}
+
+@test "a lock that is broken before the output is read is a loss, starts the hook, and stops no daemon" {
+    start_behind slow "$VLOCK_BIN" run --on-lost 'exec:: >hooked' "$K" -c \
         "setsid sh -c 'echo \$\$ >daemon; exec sleep 1000' >/dev/null 2>&1 & until [ -s daemon ]; do sleep 0.05; done
         $FILLS; : >ended"
     until_true 30 test -e ended
@@ -230,6 +246,7 @@ C
     read_the_rest
     ended_with 79
     has log "the command's output had not been read yet"
+    until_true 30 test -e hooked
     kill "$(<daemon)"
 }
 
@@ -282,7 +299,7 @@ C
 }
 
 # bats test_tags=same
-@test "process 1 waits for a stalled reader, and a process 1 that reaps nothing gets no zombie" {
+@test "process 1 waits for a stalled reader, also after a trap, until it gets a signal; and a process 1 that reaps nothing gets no zombie" {
     unshare --pid --fork --mount-proc true 2>/dev/null || skip 'no namespaces can be made here'
     start_behind stalled unshare --pid --fork --mount-proc "$VLOCK_BIN" run "$K" -c "$FILLS; echo why; : >ended; exit 3"
     until_true 30 test -e ended
@@ -291,6 +308,21 @@ C
     read_the_rest
     ended_with 3
     cmp log <($FILLS && echo why)
+    start_behind stalled unshare --pid --fork --mount-proc "$VLOCK_BIN" run "$K" -c \
+        "trap '$FILLS; : >ended; exit 0' TERM; kill 1; while :; do sleep 0.05; done"
+    until_true 30 test -e ended
+    gives 0 wait -w 5m "$K"
+    pause 3 # longer than vlock waits after a command that was killed
+    read_the_rest
+    cmp log <($FILLS)
+    start_behind stalled unshare --pid --fork --mount-proc "$VLOCK_BIN" run "$K" -c "$FILLS; : >ended"
+    until_true 30 test -e ended
+    gives 0 wait -w 5m "$K"
+    init=$(pgrep -P "$(<pid)")
+    until_true 30 not pgrep -P "$init" -x lock-guard
+    kill "$init"
+    ended_with 143
+    read_the_rest
     cat >init.py <<'PY'
 import glob, os, subprocess
 for command in "true", "false", "./missing":

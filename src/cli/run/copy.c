@@ -1,5 +1,4 @@
 /* copy.c - --keep-output in the main process: starts the copier, and waits for it at the end. */
-#include <string.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -21,42 +20,55 @@ void run_start_copier(struct run *run) {
         copier_start(&run->copier, &run->ctx.found->title);
 }
 
-/* Returns how long to wait for a reader that takes nothing. Without a copier, the command itself
- * would wait for that reader, unless it was stopped. The exit of process 1 kills the copier, and so
- * loses the rest of the output. */
-static int64_t stall_limit_ms(const struct guard_state *state) {
-    bool has_ended_by_itself =
-        state && !state->asked_to_end &&
-        (state->crash_signo || (state->outcome && strcmp(state->outcome, "done") == 0));
+/* How long the main process waits: for a reader that takes nothing, and in all. */
+struct patience {
+    int64_t stall_ms, total_ms;
+};
 
-    if (!has_ended_by_itself)
-        return STALL_AFTER_STOP_MS;
-    return getpid() == 1 ? CLOCK_NEVER : COPIER_STALL_MS;
+/* Without a copier, the command itself would wait for its reader, unless it was cut short. The exit
+ * of process 1 kills the copier, and so loses the rest of the output. */
+static struct patience choose_patience(const struct run *run, int status) {
+    bool is_init = getpid() == 1;
+
+    if (status == EXIT_TIMED_OUT || status == EXIT_NOT_OWNED || status > EXIT_SIGNAL_BASE)
+        return (struct patience){is_init ? CLOCK_NEVER : STALL_AFTER_STOP_MS, COPIER_STALL_MS};
+    return (struct patience){is_init ? CLOCK_NEVER : COPIER_STALL_MS, run->options.max_runtime_ms};
 }
 
-static bool is_termination_signal(void *unused, const struct signalfd_siginfo *info) {
-    (void)unused;
-    return guard_is_termination_signal((int)info->ssi_signo);
+/* A loop_on_signal that stores a termination signal in the int `arg`. */
+static bool note_termination_signal(void *arg, const struct signalfd_siginfo *info) {
+    int *signo = arg;
+
+    if (guard_is_termination_signal((int)info->ssi_signo))
+        *signo = (int)info->ssi_signo;
+    return *signo != 0;
 }
 
-void run_finish_copier(struct run *run, const struct guard_state *state) {
+int run_finish_copier(struct run *run, int status) {
     const struct copier *copier = &run->copier;
     struct pollfd answer = {.events = POLLIN};
     struct loop *loop = &run->ctx.loop;
+    struct patience patience;
     int64_t latest_ms;
+    int signo = 0;
 
     if (!copier->pid)
-        return;
-    latest_ms = clock_after(clock_now_ms(), run->options.max_runtime_ms);
+        return 0;
+    patience = choose_patience(run, status);
+    latest_ms = clock_after(clock_now_ms(), patience.total_ms);
     answer.fd = copier_ask(copier, COPIER_END);
     loop_watch_outputs(loop, false);
-    loop_catch_signals(loop, is_termination_signal, NULL, NULL);
+    loop_catch_signals(loop, note_termination_signal, &signo, NULL);
     while (!copier_has_answered(copier, COPIER_END)) {
         int64_t ends_ms = clock_earlier(latest_ms, clock_after(copier_stalled_since_ms(copier),
-                                                               stall_limit_ms(state)));
+                                                               patience.stall_ms));
 
-        if (clock_now_ms() >= ends_ms || loop_wait(loop, &answer, 1, ends_ms) == WAKE_STOP)
-            return;
+        if (signo && copier_is_behind(copier))
+            return signo;
+        if (clock_now_ms() >= ends_ms)
+            return 0;
+        loop_wait(loop, &answer, 1, ends_ms);
     }
     copier_reap(copier);
+    return 0;
 }
