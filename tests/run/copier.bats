@@ -299,6 +299,34 @@ C
 }
 
 # bats test_tags=same
+@test "an outer run also waits for the work of an inner run that has released its lock" {
+    cat >inner <<'SH'
+printenv VLOCK_TOKEN | "$VLOCK_BIN" release --token-file - "$K-inner"
+sleep 1.5 # in which its run notices that
+setsid sh -c '{ sleep 2; : >done; } &'
+SH
+    for kind in pipe socket; do
+        without 'done'
+        through $kind sh -c '"$VLOCK_BIN" run "$K" -- "$VLOCK_BIN" run "$K-inner" -- sh inner && ls done'
+        ended_with 0
+    done
+}
+
+# bats test_tags=same
+@test "an outer run of another program does not wait for the copier of a daemon after a cancel" {
+    cp "$VLOCK_BIN" other
+    echo 'setsid sh -c "echo \$\$ >daemon; exec sleep 1000" & until [ -s daemon ]; do sleep 0.05; done' >inner
+    start_behind prompt env VLOCK_KEEP_OUTPUT=no ./other run "$K" -c \
+        '"$VLOCK_BIN" run --keep-output "$K-inner" -- sh inner; : >began; exec sleep 1000'
+    until_true 30 test -e began
+    kill "$(<pid)"
+    ended_with -15
+    kill "$(<daemon)"
+    read_the_rest
+    [ ! -s log ]
+}
+
+# bats test_tags=same
 @test "process 1 waits for a stalled reader, also after a trap, until it gets a signal; and a process 1 that reaps nothing gets no zombie" {
     unshare --pid --fork --mount-proc true 2>/dev/null || skip 'no namespaces can be made here'
     start_behind stalled unshare --pid --fork --mount-proc "$VLOCK_BIN" run "$K" -c "$FILLS; echo why; : >ended; exit 3"

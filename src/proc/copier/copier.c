@@ -73,7 +73,7 @@ static bool open_input_for_socket(int ends[2]) {
 /* The same users can then open /dev/stderr. A hardened service is killed for any call of fchown(2),
  * so that call is made only where it has an effect. */
 static void copy_owner(int input, const struct stat *real) {
-    fchmod(input, real->st_mode & ALLPERMS);
+    fchmod(input, (real->st_mode & ALLPERMS) | COPIER_MARK);
     if (geteuid() == 0 && (real->st_uid != 0 || real->st_gid != getegid()))
         (void)!fchown(input, real->st_uid, real->st_gid);
 }
@@ -99,6 +99,8 @@ static bool open_input(struct copier *copier, int ends[2]) {
     } else if (socket_option(STDERR_FILENO, SO_TYPE) != SOCK_STREAM ||
                !open_input_for_socket(ends)) {
         return false;
+    } else {
+        fchmod(ends[1], S_IRUSR | S_IWUSR | COPIER_MARK);
     }
     return fstat(ends[1], &copier->own) == 0;
 }

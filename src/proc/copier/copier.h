@@ -29,6 +29,10 @@
 /* The name of a copier, as ps shows it. */
 #define COPIER_NAME "lock-copier"
 
+/* This bit in the mode of a pipe or socket marks the input of a copier. An outer run takes such a
+ * stream for its own output, and so recognizes the work that an inner run has left. */
+#define COPIER_MARK S_ISVTX
+
 /* How long a job that has ended by itself waits for a reader that takes nothing. */
 enum { COPIER_STALL_MS = 10000 };
 

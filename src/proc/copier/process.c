@@ -245,12 +245,13 @@ void copier_process_main(int from, int link, struct copier_shared *shared) {
     struct stat stream;
 
     setsid();
-    close(STDIN_FILENO);
-    close(STDOUT_FILENO);
     file_close_fds_except((int[]){from, link}, 2);
     (void)!chdir("/"); /* a daemon may keep us for months */
     fcntl(from, F_SETFL, O_NONBLOCK);
     c.to = output_reopen_nonblocking(STDERR_FILENO);
+    /* Only now: with a pipe as its stdin, the copier would look like a filter to an outer run. */
+    close(STDIN_FILENO);
+    close(STDOUT_FILENO);
     c.is_socket = fstat(c.to, &stream) == 0 && S_ISSOCK(stream.st_mode);
     while (c.from >= 0 || c.link >= 0 || c.sent < c.end)
         wait_and_copy(&c);
