@@ -76,8 +76,8 @@ has_no_copier() { not own_pgrep -x lock-copier; }
     touch answer
     read_the_rest
     for kind in pipe journal; do
-        through $kind sh -c 'exec 3>&1; exec "$@"' - "$VLOCK_BIN" run "$K" -c \
-            'i=0; while [ $i -lt 900 ]; do echo $((i += 1)); echo $((i += 1)) >&2; echo $((i += 1)) >&3; done'
+        through $kind bash -c 'exec 3>&1 10>&1; exec "$@"' - "$VLOCK_BIN" run "$K" -- bash -c \
+            'while ((i < 900)); do for fd in 1 2 3 10; do echo $((++i)) >&$fd; done; done'
         cmp log <(seq 900)
     done
     through pipe sh -c '{ readlink /proc/self/fd/1; "$VLOCK_BIN" run "$K" -- readlink /proc/self/fd/1; } | uniq | wc -l'

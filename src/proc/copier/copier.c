@@ -18,7 +18,7 @@
 #include "proc/copier/internal.h"
 
 enum {
-    SHELL_FDS = 10, /* a script can make these copies of a stream, as with `exec 3>&1` */
+    SHELL_FDS = 32, /* a script's copies of a stream, as by `exec {log}>&1`, are below this */
     LARGEST_PIPE_BYTES = 1 << 20 /* the default of fs.pipe-max-size */
 };
 
