@@ -174,6 +174,19 @@ C
     has_no_copier
 }
 
+# bats test_tags=same
+@test "after a kill -9 of the copier, vlock's own messages still arrive" {
+    start_behind prompt "$VLOCK_BIN" run "$K" -c ': >began; exec sleep 1000'
+    until_true 30 test -e began
+    copier=$(helper lock-copier)
+    kill -KILL "$copier"
+    until_true 30 is_over "$copier"
+    gives 0 break --yes "$K"
+    ended_with 79
+    read_the_rest
+    has log 'stopping the command'
+}
+
 # --- a reader that is behind -------------------------------------------------------------------
 
 # bats test_tags=asan
