@@ -160,7 +160,7 @@ C
 # bats test_tags=same
 @test "the lines of parallel runs stay whole" {
     printf %s 'import os, sys; [os.write(2, sys.argv[1].encode() * 76 + b"\n") for _ in range(9000)]' >job.py
-    for kind in pipe socket; do
+    for kind in pipe socket journal; do
         through $kind sh -c 'for name in a b c d; do "$VLOCK_BIN" run "$K$name" -- python3 job.py $name & done; wait'
         [ "$(grep -cxE 'a{76}|b{76}|c{76}|d{76}' log)" = 36000 ]
     done

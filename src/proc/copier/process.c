@@ -83,9 +83,11 @@ static void read_input(struct copy *c, size_t wanted) {
         close_fd(&c->from);
 }
 
-/* Reads all that has been written, so that the buffer ends with a whole write. */
+/* Reads all that has been written, and no more, so that the buffer ends with a whole write. */
 static void read_all_input(struct copy *c) {
-    read_input(c, count_input(c) + PIPE_BUF);
+    if (!count_input(c))
+        read_input(c, 1); /* finds the end of the input */
+    read_input(c, count_input(c));
 }
 
 /* Takes new input, when the buffer has been passed on. Between two pipes, much input goes by
@@ -95,8 +97,8 @@ static void take_input(struct copy *c) {
     size_t bytes = count_input(c);
     ssize_t passed;
 
-    if (c->is_socket || bytes < BULK_BYTES || make_room(c, bytes + PIPE_BUF) <= bytes) {
-        read_input(c, bytes + PIPE_BUF);
+    if (c->is_socket || bytes < BULK_BYTES || make_room(c, bytes) < bytes) {
+        read_all_input(c);
         return;
     }
     passed = tee(c->from, c->to, bytes, SPLICE_F_NONBLOCK);
