@@ -3,6 +3,7 @@
 # shellcheck disable=SC2016 # an inner shell expands the quoted code
 
 load ../lib/helpers
+load ../lib/recipes
 load ../lib/trees
 
 # slow.so turns the race into a certainty. It makes vlock wait after each signal that can end a process. So that a busy
@@ -194,6 +195,28 @@ has_rolled_back() {
     gives 0 stop --yes "$K"
     ends 79 "$MAIN"
     has_rolled_back
+}
+
+@test "as limits.md advises, a cat between two sudos keeps a user's import from committing half" {
+    [ "$(id -u)" -eq 0 ] || skip 'only root can give rights to another user'
+    [ -u "$(command -v sudo)" ] || skip 'there is no sudo here'
+    grep -q '^NoNewPrivs:.0' /proc/self/status || skip 'no setuid programs here'
+    printf '%s\n' 'Defaults !env_reset, !fqdn, !syslog, !pam_acct_mgmt, !pam_session' 'nobody ALL=(ALL) NOPASSWD: ALL' >sudoers
+    chmod 644 sudoers
+    chmod 777 .
+    as_nobody=(unshare --mount sh -ec 'mount --bind sudoers /etc/sudoers
+        exec setpriv --reuid 65534 --regid 65534 --clear-groups "$@"' sh)
+    "${as_nobody[@]}" true || skip 'no file can be mounted here'
+    need_view_of_others "${as_nobody[@]}"
+    write_import
+    echo 'echo $$ >load.pid; while read -r _; do : >began; done; : >committed' >load
+    job=$(inline_code docs/limits.md 'A stopped job commits half of its input' '^sudo dump')
+    slowly "${as_nobody[@]}" "$VLOCK_BIN" run -t 1h --kill-after 10m "$K" -- sh -c "${job//sudo/sudo sh}"
+    await_beginning
+    gives 0 stop --yes "$K"
+    ends 79 "$MAIN"
+    [ ! -e committed ]
+    nothing_lives
 }
 
 need_copies_of_sockets() {
