@@ -40,10 +40,11 @@ static struct past_runs past;
 static struct tries tries;
 
 static const char *const VERBS[] = {
-    [REQ_ACQUIRE] = "acquire", [REQ_WITHDRAW] = "withdraw", [REQ_RELEASE] = "release",
-    [REQ_EXTEND] = "extend",   [REQ_RESET] = "reset",       [REQ_RENEW] = "renew",
-    [REQ_RECOVER] = "recover", [REQ_BREAK] = "break",       [REQ_STOP] = "stop",
-    [REQ_PEEK] = "peek",       [REQ_FORGET] = "forget",     [REQ_STEER] = "steer"};
+    [REQ_ACQUIRE] = "acquire",   [REQ_WITHDRAW] = "withdraw", [REQ_RELEASE] = "release",
+    [REQ_EXTEND] = "extend",     [REQ_RESET] = "reset",       [REQ_RENEW] = "renew",
+    [REQ_RECOVER] = "recover",   [REQ_BREAK] = "break",       [REQ_STOP] = "stop",
+    [REQ_PEEK] = "peek",         [REQ_FORGET] = "forget",     [REQ_STEER] = "steer",
+    [REQ_HOLD_FOR] = "hold-for", [REQ_PAUSE] = "pause",       [REQ_RESUME] = "resume"};
 
 static const char *const OUTCOMES[] = {
     [DONE] = "DONE",     [HELD] = "HELD",       [LOST] = "LOST",       [SPENT] = "SPENT",
@@ -93,7 +94,6 @@ static struct request parse_request(char *const words[]) {
                               .waits = number_field(words, "waits"),
                               .limit = (unsigned)number_field(words, "limit"),
                               .revocation.author = text_field(words, "author"),
-                              .revocation.resumes = number_field(words, "resumes"),
                               .revocation.by = text_field(words, "by"),
                               .job = parse_job(words)};
 

@@ -853,7 +853,7 @@ class Episode:
     def step_hold_for(self):
         client = self.pick_holder()
         return client and not client.armed_pause and \
-            self.send(client, "reset", "DONE", ttl_ms=HOUR_MS, **self.record_random_result(client))
+            self.send(client, "hold-for", "DONE", ttl_ms=HOUR_MS, **self.record_random_result(client))
 
     def step_unused(self):
         """A run with --once and -l gives its own lock back, before it waits for the others. So does one
@@ -983,7 +983,7 @@ class Episode:
             self.record_event("pause", client, pause)
         else:
             self.coverage["pauses that end too soon"] += 1
-        self.send(client, "reset", "DONE", pause=pause.token, ttl_ms=asked_ms, **fields)
+        self.send(client, "pause", "DONE", pause=pause.token, ttl_ms=asked_ms, **fields)
         self.remove_client(client)
         return True
 
@@ -1018,7 +1018,7 @@ class Episode:
         self.send(client, "renew", "LOST", id=client.id, ttl_ms=HOUR_MS)
         if client.stopper is self.operator:
             return self.convert_to_pause(client, FAILURE_PAUSE_PID, **fields)
-        return self.send(client, "reset", "LOST", pause=Pause(0, FAILURE_PAUSE_PID, 0).token, ttl_ms=HOUR_MS, **fields)
+        return self.send(client, "pause", "LOST", pause=Pause(0, FAILURE_PAUSE_PID, 0).token, ttl_ms=HOUR_MS, **fields)
 
     def step_during(self):
         """A run with --during-pause asks for the lock."""
@@ -1030,11 +1030,11 @@ class Episode:
         pause, run = self.model.current_pause(), self.pick_client(self.model.holders, lambda one: one.underlying_pause)
         if run:
             self.coverage["resumes beside a run"] += 1
-            return self.send(run.underlying_pause, "break", "LOST", resumes=1, author=self.operator.token)
+            return self.send(run.underlying_pause, "resume", "LOST", author=self.operator.token)
         if not pause:
             return False
         self.record_event("resume", pause)
-        self.send(pause, "break", "DONE", resumes=1, author=self.operator.token)
+        self.send(pause, "resume", "DONE", author=self.operator.token)
         self.remove_client(pause)
         self.model.admit_waiters()
         return True

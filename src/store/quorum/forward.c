@@ -121,7 +121,6 @@ static void await_waiter_list(struct ballot *b, const struct round_summary *summ
  * break, because the token then no longer has a majority. */
 void forward_move(struct ballot *b, int64_t now_ms) {
     enum request_kind kind = b->request.kind;
-    bool ends = kind == REQ_RELEASE || kind == REQ_BREAK;
     unsigned needed = b->membership->needed;
     struct round_summary summary;
 
@@ -134,9 +133,9 @@ void forward_move(struct ballot *b, int64_t now_ms) {
         if (!timing_awaits_pending_members(b, kind == REQ_LIST ? PATIENCE_MS : LEFTOVER_MS, now_ms))
             finish_request(b, DONE, &summary);
     } else if (!timing_awaits_pending_members(b, PATIENCE_MS, now_ms)) {
-        if (summary.replied - summary.yes >= needed && !(kind == REQ_BREAK && summary.yes))
+        if (summary.replied - summary.yes >= needed && !(store_is_break(kind) && summary.yes))
             finish_request(b, LOST, &summary);
-        else if (ends)
+        else if (kind == REQ_RELEASE || store_is_break(kind))
             finish_request(b, DONE, &summary);
         else if (!summary.open)
             round_fail_request(b, FAIL_FEW_VOTES, summary.yes);

@@ -121,7 +121,7 @@ void valkey_write_request_named_args(const struct valkey_lock *lock, struct term
     add_flag_if(terms, "run", request->identifies && script != LUA_LIST);
     add_flag_if(terms, "skip", script == LUA_WITHDRAW && request->job.skips);
     add_flag_if(terms, "ends",
-                (script == LUA_RELEASE || request->job.pause) && request->job.ends_stop);
+                (script == LUA_RELEASE || lock->policy->pauses) && request->job.ends_stop);
     add_flag_if(terms, "keeper", script == LUA_RELEASE && request->job.is_keeper);
     add_flag_if(terms, "history", request->peek.history != NULL);
     if (request->peek.events)
@@ -130,7 +130,7 @@ void valkey_write_request_named_args(const struct valkey_lock *lock, struct term
         add_acquire_named_args(terms, request);
     if (script == LUA_RELEASE || script == LUA_RESET || script == LUA_RENEW)
         add_result(terms, &request->job);
-    if (script == LUA_RESET && request->job.pause)
+    if (lock->policy->pauses)
         add_named_arg(terms, "pause", "", request->job.pause);
     if ((script == LUA_BREAK || script == LUA_STOP) && request->revocation.by)
         add_named_arg(terms, "by", "", request->revocation.by);

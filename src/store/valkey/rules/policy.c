@@ -1,9 +1,10 @@
 /* policy.c - the table of the kinds of requests: see policy.h. */
 #include "store/valkey/rules/policy.h"
 
-/* What all requests of a holder have in common, those that also set its lease, and peeks. */
+/* What several rows have in common. LEAVES: the lock stays blocked after its holder has gone. */
 #define BY_HOLDER .heeds_restart = true, .acts_on_grant = true, .needs_token = true
 #define ON_LEASE  BY_HOLDER, .sets_lease = true, .spares_keys = true, .can_be_split = true
+#define LEAVES    ON_LEASE, .script = LUA_RESET, .ack = ACK_ONCE, .ends_run = true
 #define PEEKS     .script = LUA_PEEK, .label = "status", .does = ONLY_READS, .spares_keys = true
 
 /* clang-format off */
@@ -18,10 +19,10 @@ const struct policy policies[POLICIES] = {
     [REQ_EXTEND]      = {.script = LUA_EXTEND, .ack = ACK_ONCE, BY_HOLDER, .sets_lease = true,
                          .keeps_grant = true},
     [REQ_RESET]       = {.script = LUA_RESET, .ack = ACK_WRITE, ON_LEASE, .keeps_grant = true},
-    [POLICY_HOLD_FOR] = {.script = LUA_RESET, .ack = ACK_ONCE, ON_LEASE, .ends_run = true,
-                         .holds_on = true},
-    [POLICY_PAUSE]    = {.script = LUA_RESET, .ack = ACK_ONCE, ON_LEASE, .ends_run = true,
-                         .pauses = true},
+    [REQ_HOLD_FOR]    = {LEAVES, .holds_on = true},
+    [REQ_PAUSE]       = {LEAVES, .pauses = true},
+    [REQ_RESUME]      = {.script = LUA_BREAK, .ends_grant = true, .spares_keys = true},
+    [REQ_RESUME_HOLD] = {LEAVES, .pauses = true},
     [REQ_RENEW]       = {.script = LUA_RENEW, .ack = ACK_RENEWAL, ON_LEASE, .does = RENEWS,
                          .keeps_grant = true},
     [POLICY_ASK_WHY]  = {.script = LUA_RENEW, .ack = ACK_RENEWAL, ON_LEASE, .does = RENEWS,
@@ -44,9 +45,5 @@ const struct policy policies[POLICIES] = {
 const struct policy *policy_of(const struct request *request) {
     if (request->kind == REQ_RELEASE && job_succeeded_with_once(&request->job))
         return &policies[POLICY_SUCCESS];
-    if (request->kind == REQ_RESET && request->job.pause)
-        return &policies[POLICY_PAUSE];
-    if (request->kind == REQ_RESET && request->job.result.outcome)
-        return &policies[POLICY_HOLD_FOR];
     return &policies[request->kind];
 }

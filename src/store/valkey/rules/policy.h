@@ -56,9 +56,7 @@ struct policy {
 /* Each enum request_kind is the index of its usual row, and these rows come after them. */
 enum {
     POLICY_SUCCESS = REQ_LIST + 1, /* a release that records a success for --once */
-    POLICY_HOLD_FOR,               /* a reset that ends a run, and keeps the lock for --hold-for */
-    POLICY_PAUSE,                  /* a reset that turns the grant into a pause */
-    POLICY_ASK_WHY, /* the renewal with which a REQ_CHECK learns why a lock is lost */
+    POLICY_ASK_WHY,                /* the renewal that tells a REQ_CHECK why its lock is lost */
     POLICIES
 };
 

@@ -209,7 +209,7 @@ static void test_gc_removes_only_unneeded_files(void) {
     int fd;
 
     check(send_request("k", REQ_ACQUIRE, DAY_MS, plain) == DONE &&
-              send_request("k", REQ_RESET, DAY_MS, (struct job){.result = once_job.result}) ==
+              send_request("k", REQ_HOLD_FOR, DAY_MS, (struct job){.result = once_job.result}) ==
                   DONE &&
               !gc_removes_file("k"),
           "a lock that --hold-for keeps has its file");

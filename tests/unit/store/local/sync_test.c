@@ -73,7 +73,7 @@ static void test_what_is_synced(void) {
     } steps[] = {
         {"an acquire", "alice", "", {.kind = REQ_ACQUIRE}},
         {"a renewal", "alice", "", {.kind = REQ_RENEW, .ttl_ms = 2 * HOUR_MS}},
-        {"a pause", "alice", "ld", {.kind = REQ_RESET, .job.pause = PAUSE_TOKEN}},
+        {"a pause", "alice", "ld", {.kind = REQ_PAUSE, .job.pause = PAUSE_TOKEN}},
         {"a refused acquire", "bob", "", {.kind = REQ_ACQUIRE}},
         {"a longer pause", PAUSE_TOKEN, "ld", {.kind = REQ_EXTEND}},
         {"a run during the pause", "bob", "", {.kind = REQ_ACQUIRE, .job.during = &during}},
@@ -131,7 +131,7 @@ static void test_failed_acquires(void) {
 }
 
 static void test_failed_pauses(void) {
-    const struct request pause = {.kind = REQ_RESET, .job.pause = PAUSE_TOKEN};
+    const struct request pause = {.kind = REQ_PAUSE, .job.pause = PAUSE_TOKEN};
 
     key = "paused";
     failing = 'l';

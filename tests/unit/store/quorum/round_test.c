@@ -209,9 +209,9 @@ static void test_expired_grant(void) {
                   DONE},
                  {"not if before", REQ_RELEASE, -50, true, LOST},
                  {"nor if the keys are gone before the lease's end", REQ_RELEASE, 500, true, LOST},
-                 {"that may be the work of an earlier attempt of --hold-for", REQ_RESET, 500, true,
-                  DONE},
-                 {"but not if there was none", REQ_RESET, 500, false, LOST}};
+                 {"that may be the work of an earlier attempt of --hold-for", REQ_HOLD_FOR, 500,
+                  true, DONE},
+                 {"but not if there was none", REQ_HOLD_FOR, 500, false, LOST}};
     static const struct peer expired[] = {EXPIRED, EXPIRED, EXPIRED};
 
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {

@@ -19,8 +19,8 @@ static const struct request
     patient_extend = {.kind = REQ_EXTEND, .ttl_ms = HOUR_MS, .retry.patient = true},
     reset = {.kind = REQ_RESET, .ttl_ms = HOUR_MS},
     recover = {.kind = REQ_RECOVER, .ttl_ms = HOUR_MS, .fence = FENCE},
-    pausing = {.kind = REQ_RESET, .ttl_ms = HOUR_MS, .job.pause = PAUSE},
-    hold_for = {.kind = REQ_RESET, .ttl_ms = HOUR_MS, .job.result.outcome = "ok"},
+    pausing = {.kind = REQ_PAUSE, .ttl_ms = HOUR_MS, .job.pause = PAUSE},
+    hold_for = {.kind = REQ_HOLD_FOR, .ttl_ms = HOUR_MS, .job.result.outcome = "ok"},
     result = {.kind = REQ_RENEW, .ttl_ms = HOUR_MS, .job.result.outcome = "ok"},
     release = {.kind = REQ_RELEASE, .retry.reply_ms = TIMEOUT_MS}, breaking = {.kind = REQ_BREAK},
     success = {.kind = REQ_RELEASE, .job = {.once_ms = HOUR_MS, .result.ending = RUN_SUCCEEDED}};
