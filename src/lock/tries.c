@@ -58,7 +58,7 @@ static unsigned count_failures(const struct present *now, const struct event *li
 
 static bool has_event_since(const struct events *events, uint64_t fence) {
     for (unsigned i = 0; i < events->count; i++)
-        if (events->all[i].kind <= EVENT_DIED && events->all[i].of.fence >= fence)
+        if (event_ends_grant(events->all[i].kind) && events->all[i].of.fence >= fence)
             return true;
     return false;
 }

@@ -91,7 +91,7 @@ static void find_holder_in_events(const struct local_txn *txn, uint64_t fence,
 
     eventfile_open(&txn->store->dir, txn->file->name, O_RDONLY, &file);
     for (unsigned i = 0; i < file.count; i++)
-        if (eventfile_parse_line(file.lines[i], &event) && event.kind < EVENT_STOP &&
+        if (eventfile_parse_line(file.lines[i], &event) && event_ends_grant(event.kind) &&
             event.of.fence == fence)
             stpcpy(name, event.of.who);
     if (file.fd >= 0)
