@@ -328,10 +328,10 @@ SH
 # bats test_tags=same
 @test "an outer run of another program does not wait for the copier of a daemon after a cancel" {
     cp "$VLOCK_BIN" other
-    echo 'setsid sh -c "echo \$\$ >daemon; exec sleep 1000" & until [ -s daemon ]; do sleep 0.05; done' >inner
-    start_behind prompt env VLOCK_KEEP_OUTPUT=no ./other run "$K" -c \
-        '"$VLOCK_BIN" run --keep-output "$K-inner" -- sh inner; : >began; exec sleep 1000'
-    until_true 30 test -e began
+    echo 'setsid sh -c "echo \$\$ >daemon; exec sleep 1000" </dev/null & exec sleep 1000' >inner
+    start_behind prompt ./other run "$K" -- "$VLOCK_BIN" run "$K-inner" -- sh inner
+    until_true 30 test -s daemon
+    pause 0.3 # so that nothing counts as started by a trap
     kill "$(<pid)"
     ended_with -15
     kill "$(<daemon)"
