@@ -79,9 +79,6 @@ void stop_tree(struct supervised *s, int64_t kill_at_ms);
 /* Like stop_tree(), but first selects what `vlock stop` or --max-runtime concerns. */
 void stop_job(struct supervised *s, int64_t kill_at_ms);
 
-/* Tells the user that --max-runtime has expired. */
-void stop_report_timeout(const struct supervised *s);
-
 /* Names the processes that stop_job() has ended with the command, and that may be daemons. */
 void stop_warn_of_ended_daemons(const struct supervised *s);
 
@@ -110,7 +107,7 @@ bool stop_releases_lock_while_stuck(const struct supervised *s);
 void delivery_begin(struct supervised *s);
 
 /* Returns true, and ends the wait, if the output is delivered, the reader has stalled,
- * --max-runtime has expired, the lock is gone, or vlock has got a signal. */
+ * --max-runtime has expired, the lock is gone, or vlock has got SIGTERM or SIGINT. */
 bool delivery_is_over(struct supervised *s);
 
 /* Returns when delivery_is_over() must be called again, at the latest. */

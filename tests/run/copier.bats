@@ -237,12 +237,16 @@ C
     done
 }
 
-@test "--max-runtime also ends the wait for the reader, as a failure" {
-    start_behind slow "$VLOCK_BIN" run --max-runtime 10s "$K" -c "$FILLS; : >ended"
-    await_end_of_job
+@test "--max-runtime ends the wait for the reader, and neither it nor a reload fails a job that has succeeded" {
+    start_behind slow "$VLOCK_BIN" run --max-runtime 15s "$K" -c "$FILLS; : >ended"
+    until_true 30 test -e ended
+    has_no_job() { ! guard=$(helper lock-guard) || { ! pgrep -P "$guard" && state_is "$guard" S; }; }
+    until_true 30 has_no_job
+    kill -HUP "$(<pid)"
     frees_lock_before_reader
-    ended_with 124
-    has log 'stopped after 10s'
+    ended_with 0
+    gives 0 history --json "$K"
+    jq -e '.events[0] | .outcome == "done" and .status == 0' <<<"$output"
 }
 
 @test "a lock that is broken before the output is read is a loss, starts the hook, and stops no daemon" {
@@ -342,18 +346,19 @@ SH
 # bats test_tags=same
 @test "process 1 waits for a stalled reader, also after a trap, until it gets a signal; and a process 1 that reaps nothing gets no zombie" {
     unshare --pid --fork --mount-proc true 2>/dev/null || skip 'no namespaces can be made here'
-    start_behind stalled unshare --pid --fork --mount-proc "$VLOCK_BIN" run "$K" -c "$FILLS; echo why; : >ended; exit 3"
+    start_behind stalled unshare --pid --fork --mount-proc "$VLOCK_BIN" run "$K" -c "$FILLS; echo why; : >ended; exit 255"
     until_true 30 test -e ended
     gives 0 wait -w 5m "$K"
     kept_ends_with why
+    pause 11 # longer than vlock waits after a command that was killed
     read_the_rest
-    ended_with 3
+    ended_with 255
     cmp log <($FILLS && echo why)
     start_behind stalled unshare --pid --fork --mount-proc "$VLOCK_BIN" run "$K" -c \
         "trap '$FILLS; : >ended; exit 0' TERM; kill 1; while :; do sleep 0.05; done"
     until_true 30 test -e ended
     gives 0 wait -w 5m "$K"
-    pause 3 # longer than vlock waits after a command that was killed
+    pause 3
     read_the_rest
     cmp log <($FILLS)
     start_behind stalled unshare --pid --fork --mount-proc "$VLOCK_BIN" run "$K" -c "$FILLS; : >ended"

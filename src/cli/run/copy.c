@@ -1,11 +1,12 @@
 /* copy.c - --keep-output in the main process: starts the copier, and waits for it at the end. */
+#include <string.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "cli/run/run.h"
 #include "proc/ancestors.h"
 
-enum { STALL_AFTER_STOP_MS = 1000 };
+enum { AFTER_STOP_MS = 1000, RECHECK_MS = 10 };
 
 /* Returns true if the run leaves its background processes to an outer run, which recognizes work by
  * its output. sudo and `su -` drop the outer run's variables. */
@@ -27,24 +28,31 @@ struct patience {
 
 /* Without a copier, the command itself would wait for its reader, unless it was cut short. The exit
  * of process 1 kills the copier, and so loses the rest of the output. */
-static struct patience choose_patience(const struct run *run, int status) {
-    bool is_init = getpid() == 1;
+static struct patience choose_patience(const struct run *run, const struct guard_state *state,
+                                       int status) {
+    bool is_cancelled = state->asked_to_end & (1 << SIGTERM | 1 << SIGINT);
+    bool is_done = state->crash_signo || (state->outcome && strcmp(state->outcome, "done") == 0);
+    bool is_cut_short = !is_done && (status == EXIT_TIMED_OUT || status == EXIT_NOT_OWNED ||
+                                     status > EXIT_SIGNAL_BASE);
 
-    if (status == EXIT_TIMED_OUT || status == EXIT_NOT_OWNED || status > EXIT_SIGNAL_BASE)
-        return (struct patience){is_init ? CLOCK_NEVER : STALL_AFTER_STOP_MS, COPIER_STALL_MS};
-    return (struct patience){is_init ? CLOCK_NEVER : COPIER_STALL_MS, run->options.max_runtime_ms};
+    if (getpid() == 1)
+        return (struct patience){CLOCK_NEVER, is_cut_short ? COPIER_STALL_MS : CLOCK_NEVER};
+    if (is_cut_short)
+        return (struct patience){CLOCK_NEVER, AFTER_STOP_MS};
+    return (struct patience){COPIER_STALL_MS,
+                             is_cancelled ? COPIER_STALL_MS : run->options.max_runtime_ms};
 }
 
-/* A loop_on_signal that stores a termination signal in the int `arg`. */
-static bool note_termination_signal(void *arg, const struct signalfd_siginfo *info) {
-    int *signo = arg;
+/* A loop_on_signal that stores SIGTERM or SIGINT in the int `arg`. */
+static bool note_cancel(void *arg, const struct signalfd_siginfo *info) {
+    int *cancel = arg, signo = (int)info->ssi_signo;
 
-    if (guard_is_termination_signal((int)info->ssi_signo))
-        *signo = (int)info->ssi_signo;
-    return *signo != 0;
+    if ((signo == SIGTERM || signo == SIGINT) && guard_is_termination_signal(signo))
+        *cancel = signo;
+    return *cancel != 0;
 }
 
-int run_finish_copier(struct run *run, int status) {
+int run_finish_copier(struct run *run, const struct guard_state *state, int status) {
     const struct copier *copier = &run->copier;
     struct pollfd answer = {.events = POLLIN};
     struct loop *loop = &run->ctx.loop;
@@ -54,11 +62,11 @@ int run_finish_copier(struct run *run, int status) {
 
     if (!copier->pid)
         return 0;
-    patience = choose_patience(run, status);
+    patience = choose_patience(run, state, status);
     latest_ms = clock_after(clock_now_ms(), patience.total_ms);
     answer.fd = copier_ask(copier, COPIER_END);
     loop_watch_outputs(loop, false);
-    loop_catch_signals(loop, note_termination_signal, &signo, NULL);
+    loop_catch_signals(loop, note_cancel, &signo, NULL);
     while (!copier_has_answered(copier, COPIER_END)) {
         int64_t ends_ms = clock_earlier(latest_ms, clock_after(copier_stalled_since_ms(copier),
                                                                patience.stall_ms));
@@ -67,7 +75,7 @@ int run_finish_copier(struct run *run, int status) {
             return signo;
         if (clock_now_ms() >= ends_ms)
             return 0;
-        loop_wait(loop, &answer, 1, ends_ms);
+        loop_wait(loop, &answer, 1, signo ? clock_now_ms() + RECHECK_MS : ends_ms);
     }
     copier_reap(copier);
     return 0;

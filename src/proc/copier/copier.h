@@ -72,8 +72,7 @@ bool copier_has_answered(const struct copier *copier, enum copier_request reques
  * open, so a stalled reader delays only one of them. */
 int64_t copier_stalled_since_ms(const struct copier *copier);
 
-/* Returns true once such a request has found the reader behind. Without a copier, the command would
- * then still have been writing. */
+/* Returns true once such a request has found the reader behind. */
 bool copier_is_behind(const struct copier *copier);
 
 /* After the answer to COPIER_TAIL: returns the last kilobytes that were written, without NUL bytes.
