@@ -146,7 +146,12 @@ static bool locale_is_utf8(void) {
 }
 
 size_t text_printable(char *to, size_t size, const char *from) {
-    return text_escape(to, size, from, locale_is_utf8());
+    const char *at = from;
+
+    while (*at && (unsigned char)*at < 0x80)
+        at++;
+    /* A table has many cells, and asking for the locale takes longer than escaping one. */
+    return text_escape(to, size, from, *at && locale_is_utf8());
 }
 
 const char *text_ellipsis(unsigned *columns) {

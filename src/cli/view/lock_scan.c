@@ -359,10 +359,10 @@ static void request_lock_state(struct scan_state *s, struct peek_request *peek,
         request = (struct request){.kind = REQ_PEEK, .peek.history = &peek->history};
     if (s->scan->on_events || s->scan->failures || s->scan->releases) {
         events_clear(&peek->events);
-        peek->events.need = s->scan->failures   ? NEED_LAST_FAILURE
-                            : s->scan->releases ? NEED_LAST_END
-                                                : NEED_ALL_EVENTS;
-        peek->events.only_if_failed = s->scan->only_failed || s->scan->failures;
+        peek->events.need = s->scan->failures      ? NEED_LAST_FAILURE
+                            : s->scan->releases    ? NEED_LAST_END
+                            : s->scan->only_failed ? NEED_ALL_IF_FAILED
+                                                   : NEED_ALL_EVENTS;
         request.peek.events = &peek->events;
     }
     peek->lock_found = lock_found;

@@ -56,7 +56,7 @@ struct lock_scan {
     bool histories;   /* also read the last result of each lock */
     bool failures;    /* with `histories`: also find the last failure of each lock */
     bool releases;    /* with `histories`, instead of that: also find its last release */
-    bool only_failed; /* with `on_events`: see `only_if_failed` in struct events */
+    bool only_failed; /* with `on_events`: see NEED_ALL_IF_FAILED in events.h */
     bool only_names;  /* only collect the keys: read no lock's state, and call neither callback */
     int64_t deadline_ms; /* if not 0: retry through an outage, but only until this time */
     /* Called once a second. Returns false to stop the scan. */

@@ -113,6 +113,10 @@ static void add_steering_args(struct terms *terms, const struct steer *steer) {
 }
 
 void valkey_write_request_named_args(const struct valkey_lock *lock, struct terms *terms) {
+    static const char *const needs[] = {[NEED_ALL_EVENTS] = "all",
+                                        [NEED_ALL_IF_FAILED] = "failed",
+                                        [NEED_LAST_FAILURE] = "failure",
+                                        [NEED_LAST_END] = "end"};
     const struct request *request = &lock->request;
     enum lua script = lock->policy->script;
 
@@ -125,7 +129,7 @@ void valkey_write_request_named_args(const struct valkey_lock *lock, struct term
     add_flag_if(terms, "keeper", script == LUA_RELEASE && request->job.is_keeper);
     add_flag_if(terms, "history", request->peek.history != NULL);
     if (request->peek.events)
-        add_named_arg(terms, "events", "", request->peek.events->only_if_failed ? "failed" : "all");
+        add_named_arg(terms, "events", "", needs[request->peek.events->need]);
     if (script == LUA_ACQUIRE)
         add_acquire_named_args(terms, request);
     if (script == LUA_RELEASE || script == LUA_RESET || script == LUA_RENEW)
@@ -215,6 +219,7 @@ void valkey_write_script_named_args(const struct valkey_lock *lock, enum lua scr
                                     struct terms *terms) {
     const struct own_grant *own = &lock->own;
     const struct underlying_pause *under = lock->request.job.during;
+    const struct events *events = lock->request.peek.events;
     bool is_own_script = script == lock->policy->script;
     char text[3 * TEXT_DECIMAL_BYTES];
 
@@ -223,7 +228,7 @@ void valkey_write_script_named_args(const struct valkey_lock *lock, enum lua scr
     if (is_own_script)
         valkey_write_request_named_args(lock, terms);
     if (is_own_script && lock->base.store->writes_events &&
-        (lock->policy->does != ONLY_READS || lock->request.peek.events))
+        (lock->policy->does != ONLY_READS || (events && events->need <= NEED_ALL_IF_FAILED)))
         add_event_log_args(terms, lock);
     if (script == LUA_RECLAIM) {
         snprintf(text, sizeof text, "%llu %u %u", (unsigned long long)own->fence,

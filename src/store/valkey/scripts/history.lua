@@ -33,12 +33,28 @@ local function history_of(lock)
     tell('step', table.concat({status, is_over and 1 or 0, fence, name}, ' '))
   end
 
+  -- For a scan, which asks every lock for its last failure or for how its last grant has ended.
+  -- Tells only that event (see events.lua), and returns true, unless the others may matter: a later
+  -- event may disprove a death, and an operator's action may follow the last grant.
+  local function tell_one_event(need, counters)
+    local count, failure, accounted = string.match(counters or '', '^(%d+) (%d+) (%d+)$')
+    if need ~= 'failure' and need ~= 'end' or not count then return false end
+    local number = tonumber(need == 'end' and count or failure)
+    if number == 0 then return true end
+    local line = long_strings.read(number > count - RING and field_for_event(number) or 'U')
+    if not (string.find(line, '^run ') or string.find(line, '^acquire ')) then return false end
+    local unseen = (tonumber(lock.grants) or 0) - count_unfinished_holders() - accounted
+    tell('events', {digits(math.max(unseen, 0)) .. ' 0', line})
+    return true
+  end
+
   -- Adds the job history to the reply, and also the event log if the request asks for it.
   function history.tell()
     local last_success_ms, skip_count, last_skip_ms, last_once_skip_ms, once_success_ms,
-      until_field, max_serial, has_superseded_job, schedule, has_failed_step = unpack(try(
+      until_field, max_serial, has_superseded_job, schedule, has_failed_step,
+      counters = unpack(try(
       'HMGET', keys.fences, 'success', 'skips', 'skipped', 'rested', 'once', 'until', 'serial',
-      'outrun1', 'plan', 'steps1') or {})
+      'outrun1', 'plan', 'steps1', 'events') or {})
     -- The last result is outdated if a later holder has ended without recording one.
     local is_result_stale =
       (tonumber(lock.grants) or 0) - (tonumber(lock.settled) or 0) > count_unfinished_holders()
@@ -50,13 +66,21 @@ local function history_of(lock)
       last_once_skip_ms or 0, skip_from_ms == once_success_ms and skip_until_ms or 0}, ' '))
     if schedule then once_of(lock).tell() end
     if has_failed_step then tell_failed_step() end
-    tell_text('result', lock.settled and long_strings.read('result'))
+    local result = lock.settled and long_strings.read('result') or ''
+    tell_text('result', result)
     tell_text('behind', skip_number == skip_count and blocking_holder)
     tell_text('outrun', has_superseded_job and long_strings.read('outrun'))
     tell_text('granted', max_serial)
-    local dead_holders, expired_count = deaths_of(lock).list_unrecorded()
+    local dead_holders, expired_count = {}, 0
+    if lock.grant or lock.head then
+      dead_holders, expired_count = deaths_of(lock).list_unrecorded()
+    end
     tell_text('died', dead_holders[#dead_holders] or lock.died and long_strings.read('died'))
-    if lock.terms.events then
+    local need = lock.terms.events
+    if need == 'end' and not is_result_stale then return end
+    -- The event of a run that has lost its lock may be about to turn into a death.
+    local may_have_died = expired_count > 0 or string.find(result, ' - lost ', 1, true)
+    if need and (may_have_died or not tell_one_event(need, counters)) then
       events_of(lock).add_to_reply(count_unfinished_holders() + expired_count, dead_holders)
     end
   end
