@@ -202,7 +202,6 @@ acquire_fails_at_login() {
         start_rig $topology
         use_rig
         for LOGIN in VLOCK_PASSWORD=first VLOCK_PASSWORD_FILE=token; do
-            [[ $topology$LOGIN != quorum*FILE* ]] || continue
             acquire_fails_at_login || acquire_fails_at_login || acquire_fails_at_login
         done
         stop_rig
