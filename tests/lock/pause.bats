@@ -231,8 +231,11 @@ start_pause() {
     ! on_quorum || return 0
     enter H -s "$K"
     gives 75 run -s -t 1h "$K" -- "$VLOCK_BIN" pause --for 1h "$K"
-    says 'pause it afterwards'
+    says 'pause it afterwards' 'a second lock'
     leave H
+    gives 75 run --slots 5 "$K" -- "$VLOCK_BIN" pause --for 1h "$K"
+    says 'a second lock'
+    hides --pause-on-failure
 }
 
 @test "a waiting pause that gets SIGTERM leaves the queue and pauses nothing" {
