@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.22)
-project(vlock VERSION 4.2.0 LANGUAGES C
+project(vlock VERSION 4.3.0 LANGUAGES C
     DESCRIPTION "Locks for scripts: on Valkey, on Redis, or on this machine")
 if(NOT CMAKE_SYSTEM_NAME STREQUAL Linux)
     message(FATAL_ERROR "vlock runs only on Linux, whose kernel it needs to supervise a command.")

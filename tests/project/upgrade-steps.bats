@@ -47,6 +47,35 @@ start_replica() {
     gives 0 run -w 10m "$K" -- true
 }
 
+# --- 4.3.0 -----------------------------------------------------------------------------------
+
+@test "4.3.0: the setting stores the output of a job in a pipe, and the advised variable keeps it out" {
+    with_programs
+    echo 'keep-output = yes' >conf
+    job="vlock run --config conf $K -c 'echo s3cret; false' 2>&1 | cat"
+    observe sh -c "$(step 4.3.0 2 | code '^VLOCK_KEEP_OUTPUT=') $job"
+    gives 0 history --failed "$K"
+    hides s3cret
+    observe sh -c "$job"
+    gives 0 history --failed "$K"
+    [[ $output == *'| s3cret'* ]]
+}
+
+@test "4.3.0: status has no line 'no death', and the advised test tells a release from a death" {
+    with_programs
+    advised=$(step 4.3.0 3 | code '^vlock status --json')
+    gives 0 run "$K" -- true
+    take -t 1h "$K"
+    VLOCK_TOKEN=$TOKEN gives 0 release "$K"
+    gives 0 status "$K"
+    hides 'no death'
+    sh -c "$advised"
+    take -t 1h "$K"
+    cli pexpire "$K" 1
+    until_true 30 is_free "$K"
+    not sh -c "$advised"
+}
+
 # --- 4.2.0 -----------------------------------------------------------------------------------
 
 # change N: prints that item of the list of changed results.
