@@ -37,6 +37,8 @@
 #   users/            the same as armed/ for a holder and two shares with notes, whose user the store names
 #   queue/            the same as events/ for a lock with a promoted waiter, and a removed one that has not heard of it
 #   endings/          the same as events/ for the output of failures, a keeper's release and a superseded run
+#   preempted/        the same as events/ for runs that --preempt has stopped after a timeout, and after their death.
+#                     The store has not recorded the death of `unnoticed` yet
 #   reboot/           a directory with grants that outlast a reboot, and in `made` when they began
 set -eu
 unset CDPATH
@@ -292,6 +294,42 @@ store_endings() {
     for name in output exited superseded; do ./vlock history --json "$name"; done >"$1.history"
 }
 
+# preempt NAME: starts a run that stops the holder, and waits for the lock as $waiter.
+preempt() {
+    ./vlock run -q --preempt "$1" -- true &
+    waiter=$!
+    until shows "$1" '"stopping":true'; do sleep 0.1; done
+}
+
+store_preempted() {
+    local name holder waiter
+    if [ "$1" != quorum ]; then
+        ./vlock run --preempt -t 1h --max-runtime 1ms --signal WINCH --kill-after 10m timed -- \
+            sh -c 'until [ -e end ]; do sleep 0.1; done' 2>log &
+        until grep -q max-runtime log; do sleep 0.1; done
+        preempt timed
+        touch end
+        wait "$waiter"
+        rm end log
+        for name in dead unnoticed; do
+            busy $name --preempt -t 3s
+            holder="$! $(pgrep -P $! -x lock-guard)"
+            # shellcheck disable=SC2086 # two PIDs
+            kill -STOP $holder
+            preempt $name
+            [ $name = dead ] || kill "$waiter"
+            # shellcheck disable=SC2086
+            prlimit --pid ${holder% *} --nofile=0 && kill -KILL $holder
+            wait "$waiter" || [ $name = unnoticed ]
+            while ./vlock locked $name; do sleep 0.1; done
+        done
+    else
+        for name in timed dead unnoticed; do ./vlock run $name -- true; done
+    fi
+    for name in timed dead unnoticed; do ./vlock status --json "$name"; done >"$1.json"
+    for name in timed dead unnoticed; do ./vlock history --json "$name"; done >"$1.history"
+}
+
 store_users() {
     local name
     ./vlock acquire -t 36500d --note why noted >/dev/null
@@ -400,7 +438,7 @@ on_each_store() {
 case $1 in
 crontab) store_crontab ;;
 reboot) store_reboot ;;
-mixed | failed | failures | users | queue | endings) TZ=UTC on_each_store "$1" ;;
+mixed | failed | failures | users | queue | endings | preempted) TZ=UTC on_each_store "$1" ;;
 esac
 [ -z "$1" ] || exit 0
 
