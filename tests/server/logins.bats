@@ -230,6 +230,29 @@ has_refused_login() {
     done
 }
 
+# acquire_fails_after EVENT: acquire has heard of the refusal if it still waits after the two seconds.
+acquire_fails_after() {
+    local result=0
+    withdraw_password_during_wait 10m
+    until_true 30 has_refused_login
+    pause 3
+    if [ "$1" = kill ]; then end_keepers; else gives 0 break --yes "$K"; fi
+    update_password_file
+    wait "$ACQUIRE" || result=$?
+    kill "$OWNER_PID"
+    end_keepers
+    [ $result = 77 ]
+}
+
+@test "acquire fails if its keeper is killed, or its lock is broken, while it waits for a new password" {
+    unset VLOCK_CACERT
+    LOGIN=VLOCK_PASSWORD_FILE=token
+    start_rig replicated
+    use_rig
+    for event in kill break; do acquire_fails_after $event || acquire_fails_after $event || acquire_fails_after $event; done
+    stop_rig
+}
+
 rotate_password_and_kill_guard() {
     use_password_file
     supervised "$VLOCK_BIN" run --connect-timeout 30s -t 10m "$K" -- sh -c ': >there; exec sleep 300'
