@@ -220,6 +220,8 @@ void valkey_write_script_named_args(const struct valkey_lock *lock, enum lua scr
     const struct own_grant *own = &lock->own;
     const struct underlying_pause *under = lock->request.job.during;
     const struct events *events = lock->request.peek.events;
+    bool wants_all_events =
+        events && (events->need == NEED_ALL_EVENTS || events->need == NEED_ALL_IF_FAILED);
     bool is_own_script = script == lock->policy->script;
     char text[3 * TEXT_DECIMAL_BYTES];
 
@@ -228,7 +230,7 @@ void valkey_write_script_named_args(const struct valkey_lock *lock, enum lua scr
     if (is_own_script)
         valkey_write_request_named_args(lock, terms);
     if (is_own_script && lock->base.store->writes_events &&
-        (lock->policy->does != ONLY_READS || (events && events->need <= NEED_ALL_IF_FAILED)))
+        (lock->policy->does != ONLY_READS || wants_all_events))
         add_event_log_args(terms, lock);
     if (script == LUA_RECLAIM) {
         snprintf(text, sizeof text, "%llu %u %u", (unsigned long long)own->fence,
