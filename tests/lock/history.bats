@@ -267,6 +267,18 @@ expire_dead_run() {
     failures_are '[["died", "old", null, null]]'
 }
 
+# bats test_tags=same,server
+@test "the metrics have that death, even if the last release has taken the lock since" {
+    use_release "$LAST"
+    preempt_dead_run
+    kill "${WAITER[new]}"
+    goes 143 new
+    expire_dead_run
+    old gives 0 run -w 10m "$K" -- true
+    gives 0 list --runs --openmetrics "$K"
+    grep -q '^vlock_last_failure_timestamp_seconds{' <<<"$output"
+}
+
 @test "that death shows, and uses a try, even if the newer run has given up" {
     preempt_dead_run
     kill "${WAITER[new]}"

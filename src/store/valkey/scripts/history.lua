@@ -52,9 +52,9 @@ local function history_of(lock)
   function history.tell()
     local last_success_ms, skip_count, last_skip_ms, last_once_skip_ms, once_success_ms,
       until_field, max_serial, has_superseded_job, schedule, has_failed_step,
-      counters = unpack(try(
+      counters, preempted, unreleased = unpack(try(
       'HMGET', keys.fences, 'success', 'skips', 'skipped', 'rested', 'once', 'until', 'serial',
-      'outrun1', 'plan', 'steps1', 'events') or {})
+      'outrun1', 'plan', 'steps1', 'events', 'preempted', 'unreleased') or {})
     -- The last result is outdated if a later holder has ended without recording one.
     local is_result_stale =
       (tonumber(lock.grants) or 0) - (tonumber(lock.settled) or 0) > count_unfinished_holders()
@@ -66,8 +66,7 @@ local function history_of(lock)
       last_once_skip_ms or 0, skip_from_ms == once_success_ms and skip_until_ms or 0}, ' '))
     if schedule then once_of(lock).tell() end
     if has_failed_step then tell_failed_step() end
-    local result = lock.settled and long_strings.read('result') or ''
-    tell_text('result', result)
+    tell_text('result', lock.settled and long_strings.read('result'))
     tell_text('behind', skip_number == skip_count and blocking_holder)
     tell_text('outrun', has_superseded_job and long_strings.read('outrun'))
     tell_text('granted', max_serial)
@@ -78,8 +77,8 @@ local function history_of(lock)
     tell_text('died', dead_holders[#dead_holders] or lock.died and long_strings.read('died'))
     local need = lock.terms.events
     if need == 'end' and not is_result_stale then return end
-    -- The event of a run that has lost its lock may be about to turn into a death.
-    local may_have_died = expired_count > 0 or string.find(result, ' - lost ', 1, true)
+    -- The event of a run that --preempt has stopped may be about to turn into a death.
+    local may_have_died = expired_count > 0 or unreleased and unreleased == preempted
     if need and (may_have_died or not tell_one_event(need, counters)) then
       events_of(lock).add_to_reply(count_unfinished_holders() + expired_count, dead_holders)
     end
