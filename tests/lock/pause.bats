@@ -227,15 +227,17 @@ start_pause() {
     says 'has never seen this lock'
     gives 0 resume "$K"
     gives 75 run "$K" -- "$VLOCK_BIN" pause --for 1h "$K"
-    says 'pause it afterwards'
+    says 'pause it afterwards' --pause-on-failure
     ! on_quorum || return 0
     enter H -s "$K"
     gives 75 run -s -t 1h "$K" -- "$VLOCK_BIN" pause --for 1h "$K"
     says 'pause it afterwards' 'a second lock'
     leave H
-    gives 75 run --slots 5 "$K" -- "$VLOCK_BIN" pause --for 1h "$K"
-    says 'a second lock'
-    hides --pause-on-failure
+    for option in --slots=5 --slots=1 "--lock=$K-other"; do
+        gives 75 run "$option" "$K" -- "$VLOCK_BIN" pause --for 1h "$K"
+        says 'a second lock'
+        hides --pause-on-failure
+    done
 }
 
 @test "a waiting pause that gets SIGTERM leaves the queue and pauses nothing" {
