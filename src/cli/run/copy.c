@@ -6,7 +6,11 @@
 #include "cli/run/run.h"
 #include "proc/ancestors.h"
 
-enum { AFTER_STOP_MS = 1000, RECHECK_MS = 10 };
+enum {
+    AFTER_STOP_MS = 1000,
+    GRACE_MS = 5000, /* half of the time that Docker and supervisord allow between TERM and KILL */
+    RECHECK_MS = 10
+};
 
 /* Returns true if the run leaves its background processes to an outer run, which recognizes work by
  * its output. sudo and `su -` drop the outer run's variables. */
@@ -36,11 +40,11 @@ static struct patience choose_patience(const struct run *run, const struct guard
                                      status > EXIT_SIGNAL_BASE);
 
     if (getpid() == 1)
-        return (struct patience){CLOCK_NEVER, is_cut_short ? COPIER_STALL_MS : CLOCK_NEVER};
+        return (struct patience){CLOCK_NEVER, is_cut_short ? GRACE_MS : CLOCK_NEVER};
     if (is_cut_short)
         return (struct patience){CLOCK_NEVER, AFTER_STOP_MS};
     return (struct patience){COPIER_STALL_MS,
-                             is_cancelled ? COPIER_STALL_MS : run->options.max_runtime_ms};
+                             is_cancelled ? GRACE_MS : run->options.max_runtime_ms};
 }
 
 /* A loop_on_signal that stores SIGTERM or SIGINT in the int `arg`. */
