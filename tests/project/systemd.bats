@@ -26,7 +26,7 @@ write_program_ignoring_term() {
 
 # start_journal: runs systemd's journal beside the manager, with its files in that manager's /run.
 start_journal() {
-    [ -x $SYSTEMD-journald ] || skip 'there is no journald here'
+    [ -x "$SYSTEMD-journald" ] || skip 'there is no journald here'
     echo 0123456789abcdef0123456789abcdef >machine-id
     in_systemd_namespaces sh -ec 'mount -t tmpfs tmpfs /var/log; mount --bind /run/test/machine-id /etc/machine-id' ||
         skip 'the journal cannot have a place of its own here'
