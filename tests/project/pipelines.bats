@@ -111,7 +111,7 @@ in_folder() {
 
 @test "github: a further step pauses a run's lock with release --pause" {
     job_succeeds true mode=acquire ttl=10m
-    step=$(grep -o 'vlock release --pause 1d "$VLOCK_NAME"' "$TESTS/../docs/ci.md")
+    step=$(grep -o 'vlock release -w 4m --pause 1d "$VLOCK_NAME"' "$TESTS/../docs/ci.md")
     job_succeeds "$step" mode=check
     gives 75 run -n "$K" -- true
     says 'after a failure'
