@@ -294,7 +294,9 @@ static void fill_runs_row(struct row *row, const struct answer *answer,
                               : "free");
     fill_last_run_cells(row, last_result_unpack(lock->history, &history));
     set_age_cell(row, DUE, history.due_ms);
-    if (lock->release.event && !last_result_failed_step(&history)) {
+    /* A release does not show that a failed run was made good. */
+    if (lock->release.event && !last_result_failed_step(&history) &&
+        (!history.has_run || last_result_is_success(&history.last))) {
         fill_release_cells(row, timeline_unpack(&lock->release, &release));
         ended = release.of.who;
     }
