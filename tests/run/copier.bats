@@ -361,6 +361,12 @@ SH
     pause 3
     read_the_rest
     cmp log <($FILLS)
+    start_behind slow unshare --pid --fork --mount-proc "$VLOCK_BIN" run "$K" -c \
+        "trap '$FILLS; : >ended; exit 143' TERM; kill 1; while :; do sleep 0.05; done"
+    until_true 30 test -e ended
+    until_true 30 has log $'\n600\n' # which takes more than five seconds
+    read_the_rest
+    cmp log <($FILLS)
     start_behind stalled unshare --pid --fork --mount-proc "$VLOCK_BIN" run "$K" -c "$FILLS; : >ended"
     until_true 30 test -e ended
     gives 0 wait -w 5m "$K"

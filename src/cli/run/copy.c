@@ -40,7 +40,7 @@ static struct patience choose_patience(const struct run *run, const struct guard
                                      status > EXIT_SIGNAL_BASE);
 
     if (getpid() == 1)
-        return (struct patience){CLOCK_NEVER, is_cut_short ? GRACE_MS : CLOCK_NEVER};
+        return (struct patience){is_cut_short ? GRACE_MS : CLOCK_NEVER, CLOCK_NEVER};
     if (is_cut_short)
         return (struct patience){CLOCK_NEVER, AFTER_STOP_MS};
     return (struct patience){COPIER_STALL_MS,
