@@ -99,9 +99,10 @@ enum outcome loop_reopen_signals(struct loop *loop, const sigset_t *extra,
 /* Sets whether a wait ends when stdout or stderr is a pipe or socket that has lost its reader. */
 void loop_watch_outputs(struct loop *loop, bool watch);
 
-/* Watches `fd`, which becomes and stays readable when a process exits (a pidfd, for example). The
- * exit ends only one wait with WAKE_STOP, the current or the next one, so that the cleanup after it
- * is not interrupted again. Pass -1 to stop watching. The loop does not close `fd`. */
+/* Watches `fd`, which becomes and stays readable when a process exits (a pidfd, for example), or
+ * when the copier answers. That ends only one wait with WAKE_STOP, the current or the next one, so
+ * that the cleanup after it is not interrupted again. Pass -1 to stop watching. The loop does not
+ * close `fd`. */
 void loop_stop_on_process_exit(struct loop *loop, int fd);
 
 /* Like loop_stop_on_process_exit(), for a kernel without pidfds. `stat` is an open /proc/PID/stat,
