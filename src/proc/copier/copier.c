@@ -73,7 +73,7 @@ static bool open_input_for_socket(int ends[2]) {
 /* The same users can then open /dev/stderr. A hardened service is killed for any call of fchown(2),
  * so that call is made only where it has an effect. */
 static void copy_owner(int input, const struct stat *real) {
-    fchmod(input, (real->st_mode & ALLPERMS) | COPIER_MARK);
+    fchmod(input, (real->st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)) | COPIER_MARK);
     if (geteuid() == 0 && (real->st_uid != 0 || real->st_gid != getegid()))
         (void)!fchown(input, real->st_uid, real->st_gid);
 }
