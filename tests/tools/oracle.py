@@ -224,6 +224,10 @@ class EventsModel:
         return sum(bool(self.is_failure(event)) and event[self.OUTCOME] != "not-started"
                    for event in older + events[-EVENTS_KEPT:] + self.deaths)
 
+    def has_old_failure(self):
+        """A death counts at once, because one store may record it a request later than another."""
+        return any(self.is_failure(event) for event in (self.reported + self.deaths)[:-EVENTS_KEPT])
+
     def compare(self, peek):
         noted = [death for got in peek["events"][::-1] for death in self.deaths if death[:3] == got[:3]]
         self.deaths = [death for death in self.deaths if death not in noted]
@@ -589,7 +593,7 @@ class Episode:
                                             if not client.stopped], [one.since for one in holders if not one.stopped])
             self.history.compare(peek)
             self.history.compare_failed_step(peek["step"], holders, self.former_clients)
-            self.coverage["old failures"] += len(peek["events"]) > EVENTS_KEPT
+            self.coverage["old failures"] += self.history.events.has_old_failure()
         for field, pause in ("ttl_ms", self.model.current_pause()), \
                 ("pause_ms", holders and holders[0].underlying_pause):
             if pause or field == "pause_ms":
