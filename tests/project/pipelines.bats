@@ -562,7 +562,7 @@ run_pipeline_job() {
 
 @test "gitlab: a failed step pauses a pipeline's lock with release --pause, and the last job leaves that pause" {
     run_pipeline_job 1 0 lock VLOCK_NAME="$K"
-    advice=$(grep -o '|| { vlock release --pause[^`]*' "$TESTS/../docs/ci.md")
+    advice=$(grep -o '|| { vlock release -w 4m --pause[^`]*' "$TESTS/../docs/ci.md")
     write_job_script 1 deploy VLOCK_NAME="$K" -- "vlock run --owned \"\$VLOCK_NAME\" -- false $advice"
     bash_reads 1 script
     run_pipeline_job 1 79 unlock VLOCK_NAME="$K"
