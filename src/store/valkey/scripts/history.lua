@@ -66,7 +66,8 @@ local function history_of(lock)
       last_once_skip_ms or 0, skip_from_ms == once_success_ms and skip_until_ms or 0}, ' '))
     if schedule then once_of(lock).tell() end
     if has_failed_step then tell_failed_step() end
-    tell_text('result', lock.settled and long_strings.read('result'))
+    local result = lock.settled and long_strings.read('result') or ''
+    tell_text('result', result)
     tell_text('behind', skip_number == skip_count and blocking_holder)
     tell_text('outrun', has_superseded_job and long_strings.read('outrun'))
     tell_text('granted', max_serial)
@@ -77,9 +78,11 @@ local function history_of(lock)
     tell_text('died', dead_holders[#dead_holders] or lock.died and long_strings.read('died'))
     local need = lock.terms.events
     if need == 'end' and not is_result_stale then return end
-    -- The event of a run that --preempt has stopped may be about to turn into a death.
-    local may_have_died = expired_count > 0 or unreleased and unreleased == preempted
-    if need and (may_have_died or not tell_one_event(need, counters)) then
+    -- Only its event says whether a run that has lost its lock was superseded, and that event may
+    -- be about to turn into a death.
+    local needs_all = expired_count > 0 or string.find(result, ' - lost ', 1, true) or
+      unreleased and unreleased == preempted
+    if need and (needs_all or not tell_one_event(need, counters)) then
       events_of(lock).add_to_reply(count_unfinished_holders() + expired_count, dead_holders)
     end
   end
