@@ -68,7 +68,7 @@ PY
 }
 
 @test "a cron job that runs already is left out, and nothing is said that cron would mail" {
-    with_jobs sync-orders backup
+    with_jobs sync-orders backup.sh
     read_crontab
     mkfifo gate
     for command in "${commands[@]}"; do
@@ -88,13 +88,13 @@ PY
 }
 
 @test "of many hosts with the cron job for them one does the work" {
-    with_jobs sync-orders backup pg_dump
+    with_jobs sync-orders backup.sh pg_dump
     read_crontab
     for command in "${commands[@]}" "$dump" "${commands[@]}" "$dump"; do
         observe env "${variables[@]}" sh -c "$command"
         [ "$status" -eq 0 ]
     done
-    logged 'sync: sync-orders ' 'backup: backup ' 'dump: pg_dump shop'
+    logged 'sync: sync-orders ' 'backup: backup.sh ' 'dump: pg_dump shop'
     observe env "${variables[@]}" sh -c "$alert"
     [ "$status" -eq 0 ]
     [ -z "$output$stderr" ]
@@ -194,14 +194,14 @@ pod_words() {
 @test "under the name valkey-lock, the examples that are installed never call the console locker" {
     cmake -S "$TESTS/.." -B build -DVLOCK_INSTALL_NAME=valkey-lock >cmake.log
     EXAMPLES=$PWD/build/examples
-    with_jobs sync-orders backup
+    with_jobs sync-orders backup.sh
     mv bin/vlock bin/valkey-lock
     printf '#!/bin/sh\nexit 1\n' | install /dev/stdin bin/vlock
     grep -q "^[^#]*' valkey-lock run " "$EXAMPLES/systemd/vlock@.service"
     not grep -E '^[^#]*[ "]vlock[ ";)]' "$EXAMPLES/systemd/vlock@.service"
     read_crontab
     for command in "${commands[@]}"; do env "${variables[@]}" sh -c "$command"; done
-    logged 'sync: sync-orders ' 'backup: backup '
+    logged 'sync: sync-orders ' 'backup: backup.sh '
     python "$TESTS/tools/gitlab.py" "$EXAMPLES/gitlab/vlock.yml" .vlock true -- \
         VLOCK_NAME=deploy "VLOCK_URL=local:$PWD/locks"
     printf '#!/bin/sh\ntouch "%s/locked"\n' "$PWD" >bin/vlock
