@@ -76,8 +76,8 @@ PY
         background env "${variables[@]}" sh -c "$command"
         job=$!
         until_true 10 test -s log
-        # The nightly line gives up after its wait. Cron sets no TERM, so vlock does not report that wait.
-        observe env -u TERM "${variables[@]}" sh -c "${command/-w 10m/-w 15s}"
+        # The nightly line gives up after its wait. In the environment of cron, vlock does not report that wait.
+        observe env -i LOGNAME=root "TZ=$TZ" "TEST_MARK=$TEST_MARK" "${variables[@]}" sh -c "${command/-w 10m/-w 15s}"
         [ "$status" -eq 0 ]
         [ -z "$output$stderr" ]
         [ "$(wc -l <log)" -eq 1 ]
